@@ -45,8 +45,10 @@ from pyalluxio.ufs import fingerprint
 
 # Errors that every other worker would return, too.
 _FINAL = frozenset({Status.PERMISSION_DENIED, Status.INVALID_ARGUMENT, Status.OUT_OF_RANGE, Status.UNIMPLEMENTED})
-# Errors that may disappear after a wait.
-_PASSING = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED})
+# Errors that may disappear after a wait. A worker that stops or has restarted may have forgotten the channel's user.
+_PASSING = frozenset(
+    {Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED, Status.UNAUTHENTICATED}
+)
 
 _T = TypeVar("_T")
 

@@ -85,6 +85,8 @@ class Retry:
         status = error.status
         if status not in self.retryable or isinstance(error, TlsRefused):
             return None
+        if status is not Status.UNAUTHENTICATED:
+            self._seen.pop(Status.UNAUTHENTICATED, None)  # each server that restarts may forget the channel once
         self._seen[status] = self._seen.get(status, 0) + 1
         if self._seen[status] >= ATTEMPTS_MAX.get(status, self._seen[status] + 1):
             return None

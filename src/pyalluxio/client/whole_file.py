@@ -24,7 +24,8 @@ TRIES_MAX = 4
 # If several workers have failed, and there is no other, they may be restarting one after the other. The pauses before
 # further attempts last one, two and three times as long.
 RESTART_PAUSE_S = 1.0
-_RESTARTING = frozenset({Status.UNAVAILABLE, Status.CANCELLED})
+# A worker that stops or has restarted may have forgotten the channel's user.
+_RESTARTING = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.UNAUTHENTICATED})
 
 
 class Files(Protocol):

@@ -100,3 +100,10 @@ def test_looks_do_not_lengthen_the_wait_after_a_failed_call() -> None:
         retry.delay_s(NoLeader("none", no_master_answered=False))
     delay_s = retry.delay_s(Unavailable("not ready"))
     assert delay_s is not None and delay_s <= 0.1
+
+
+def test_each_restart_may_forget_the_channel_once() -> None:
+    """In a rolling restart, one call can meet two servers that have just forgotten its user."""
+    retry = Retry(RetryPolicy(), Clock(), random.Random(1))
+    for status in (Status.UNAUTHENTICATED, Status.UNAVAILABLE, Status.UNAUTHENTICATED):
+        assert retry.delay_s(from_status(status, "text")) is not None

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import whole_file
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
 
 WORKERS = ("w1", "w2")
 
@@ -18,6 +18,7 @@ class Writer:
     """A new file; each worker in `down` fails it, and is found in turn."""
 
     is_removed = True
+    error: type[AlluxioError] = Unavailable
     status = SimpleNamespace(path="/f")
 
     def __init__(self, down: set[str], avoid: Collection[str] = ()) -> None:
@@ -39,7 +40,7 @@ class Writer:
                 if worker not in self.down:
                     return
                 self.failed_workers |= {worker}
-                raise Unavailable(f"{worker} is down.")
+                raise self.error(f"{worker} is down.")
         raise Unavailable("Every worker has failed.")
 
 
@@ -59,9 +60,13 @@ async def write(down: set[str], returning: bool) -> int:
     return created
 
 
-async def test_workers_that_restart_one_after_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("error", [Unavailable, Cancelled, Unauthenticated])
+async def test_workers_that_restart_one_after_the_other(
+    monkeypatch: pytest.MonkeyPatch, error: type[AlluxioError]
+) -> None:
     """Rolling restarts are quick: the first worker is back when the second one stops, and a write met both."""
     monkeypatch.setattr(whole_file, "RESTART_PAUSE_S", 0)
+    monkeypatch.setattr(Writer, "error", error)
     assert await write({"w1", "w2"}, returning=True) == 3
 
 
