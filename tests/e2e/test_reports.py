@@ -202,7 +202,7 @@ def test_administration_under_the_names_of_2_9(around: Cluster) -> None:
         assert (refused.returncode, why in refused.stderr) == (1, True), refused.stderr
 
 
-# Every command that shows something.
+# Every command that shows something. `freeWorker` is last, because the master learns of its effect only later.
 SHOWN = """
 cache persist /shown
 conf get
@@ -222,7 +222,6 @@ fs distributedCp /shown/file /shown/another
 fs distributedLoad /shown/file
 fs distributedMv /shown/another /shown/a
 fs du /
-fs freeWorker WORKER
 fs getCapacityBytes
 fs getSyncPathList
 fs getUsedBytes
@@ -266,6 +265,7 @@ journal backup --local FOLDER
 journal verify --input-dir JOURNAL
 process status
 quorum info
+fs freeWorker WORKER
 """
 
 
