@@ -11,6 +11,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, NotFound, PermissionDenied
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
+from tests.s3_server import S3Server
 from tests.waiting import until_answered
 
 pytestmark = pytest.mark.e2e
@@ -58,6 +59,22 @@ async def test_a_copy_and_a_move_have_every_file_and_empty_directory(served: Clu
         assert (moved.state, moved.file_count, moved.failed_file_count) == ("COMPLETED", 20, 0)
         assert await tree(files, "/archive/b") == expected
         assert not await files.exists("/a")
+
+
+async def test_into_a_bucket_and_out_of_it(served: Cluster, s3: S3Server) -> None:
+    """Buckets have no rename and no real directories, and copies rely on both."""
+    bucket = s3.new_bucket()
+    async with client(served) as files:
+        await files.mount("/bucket", f"s3://{bucket}/", properties=s3.options)
+        expected = await write(files, "/up")
+        assert (await files.jobs.ended(await files.jobs.copy("/up", "/bucket/up"))).is_complete
+        stored = {f"up{path}" for path, content in expected.items() if content is not None}
+        assert {key for key in s3.keys(bucket) if not key.endswith("/")} == stored
+        await files.free("/bucket/up", recursive=True)
+        assert (await files.jobs.ended(await files.jobs.move("/bucket/up", "/down"))).is_complete
+        assert await tree(files, "/down") == expected
+        assert [key for key in s3.keys(bucket) if key.startswith("up") or not key.endswith("/")] == []
+        assert s3.unfinished_uploads(bucket) == []
 
 
 async def test_a_move_inside_one_mount_copies_nothing(served: Cluster) -> None:
@@ -112,11 +129,12 @@ async def test_users_copy_only_what_they_may_read(served: Cluster) -> None:
 
 async def test_a_cancelled_copy_leaves_whole_files_only(served: Cluster) -> None:
     async with client(served) as files:
-        sizes = {f"/f{number}": 30 << 20 for number in range(12)}
-        for name, size in sizes.items():
-            await files.write_bytes(f"/large{name}", bytes(size), recursive=True)
-        number = await files.jobs.copy("/large", "/archive/large")
-        await until_answered(lambda: files.exists("/archive/large/f0"))
+        for number in range(4):
+            await files.write_bytes(f"/large/f{number}", bytes(30 << 20), recursive=True)
+        # The first file begins at once, and the limit keeps the job from ending before it is cancelled.
+        number = await files.jobs.copy("/large", "/archive/large", bandwidth=100_000)
+        await until_answered(lambda: files.exists("/archive/large"))
+        await until_answered(lambda: files.list_status("/archive/large"))
         await files.jobs.cancel(number)
         outcome = await files.jobs.ended(number)
         assert outcome.state == "CANCELED"

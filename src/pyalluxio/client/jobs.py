@@ -150,24 +150,44 @@ class Jobs:
 
     # --- beginning --------------------------------------------------------------------------------------------------
 
-    async def copy(self, source: StrPath, target: StrPath, *, overwrite: bool = False, batch_size: int = 1) -> int:
+    async def copy(
+        self,
+        source: StrPath,
+        target: StrPath,
+        *,
+        overwrite: bool = False,
+        batch_size: int = 1,
+        bandwidth: int | None = None,
+    ) -> int:
         """Copy a file or folder with the workers; return the job's number. `target` is the full path of the copy.
 
         batch_size   files per task; only official job masters use it
+        bandwidth    bytes a second for all workers together, on average
+
+        Raises:   Unimplemented: official job masters cannot limit the bandwidth.
         """
         from pyalluxio.wire.job_configs import MigrateCliConfig
 
+        if bandwidth is not None:
+            job = own.OwnJob(
+                kind="copy", path=_path(source), destination=_path(target), overwrites=overwrite, bandwidth=bandwidth
+            )
+            return await self.submit_own(job, "limit the bandwidth of a copy")
         config = MigrateCliConfig(
             source=_path(source), destination=_path(target), overwrites=overwrite, batch_size=batch_size
         )
         return await self.submit(config)
 
-    async def move(self, source: StrPath, target: StrPath, *, overwrite: bool = False) -> int:
+    async def move(
+        self, source: StrPath, target: StrPath, *, overwrite: bool = False, bandwidth: int | None = None
+    ) -> int:
         """Move a file or folder with the workers; return the job's number. Sources are deleted after they are copied.
 
         Raises:   Unimplemented: official job masters cannot move.
         """
-        job = own.OwnJob(kind="move", path=_path(source), destination=_path(target), overwrites=overwrite)
+        job = own.OwnJob(
+            kind="move", path=_path(source), destination=_path(target), overwrites=overwrite, bandwidth=bandwidth
+        )
         return await self.submit_own(job, "move files: copy them, and delete the source after a check")
 
     async def load(
