@@ -9,12 +9,13 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
-from pyalluxio.journal.entries import FeatureLevelEntry, JobEntry, JobProgressEntry, JobState
+from pyalluxio.journal.entries import LOST, FeatureLevelEntry, JobEntry, JobProgressEntry, JobState, UpdateInodeEntry
 from pyalluxio.master.jobs import jobs as jobs_module
 from pyalluxio.master.jobs import sync_run, walk
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.job_numbers import id_of, next_number, number_of
 from pyalluxio.master.jobs.task_queue import Failure, Refusal
+from pyalluxio.master.ops import schedule_persist
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -391,6 +392,22 @@ async def test_a_folder_is_freed(workers: Workers) -> None:
         with pytest.raises(NotFound, match="/none"):
             await jobs.submit_job(OWNER, JobRequest(kind=JobKind.FREE, path="/none"))
     disk.check()
+
+
+async def test_a_lost_file_cannot_be_persisted() -> None:
+    """Its job would wait for a day, and the file would look as if it were on its way to the storage."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        lost = (await cluster.cached_file("/f", [await cluster.worker()])).fileId
+    async with disk.master() as cluster:
+        files = cluster.master.file_system
+        await files.write(None, lambda context: context.emit(UpdateInodeEntry(id=lost, persistence_state=LOST)))
+        number = await cluster.master.jobs.submit_job(OWNER, JobRequest(kind=JobKind.PERSIST, path="/"))
+        info = await cluster.master.jobs.job_ended(OWNER, number, timeout_s=30)
+        assert info.state == JobState.FAILED
+        assert [(each.path, each.reason) for each in info.failures] == [("/f", schedule_persist.WHY_LOST)]
+        with pytest.raises(NotFound, match="only copy was lost"):
+            await files.write(OWNER, lambda context: schedule_persist.run(context, "/f"))
 
 
 async def test_files_are_persisted_and_followed() -> None:

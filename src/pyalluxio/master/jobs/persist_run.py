@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from pyalluxio.errors import NotLeader
-from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, JobEntry, JobProgressEntry
+from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED, JobEntry, JobProgressEntry
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor
 from pyalluxio.master.jobs.job import JobRequest
@@ -97,7 +97,9 @@ class PersistRun(OwnRun):
         def queue(context: OpContext) -> None:
             for file_id, path in ready.items():
                 inode = context.tx.get(INODES, file_id)
-                if inode is not None and inode.persistence_state not in (PERSISTED, TO_BE_PERSISTED):
+                if inode is None or schedule_persist.is_beyond_recovery(context, inode):
+                    continue
+                if inode.persistence_state not in (PERSISTED, TO_BE_PERSISTED):
                     schedule_persist.queue(context, inode, path, 0)
 
         if ready:
@@ -134,6 +136,8 @@ class PersistRun(OwnRun):
             self.failed(path, "it was deleted before it was persisted")
         elif inode.persistence_state == PERSISTED:
             self.done(path, inode.length_bytes)
+        elif inode.persistence_state == LOST:
+            self.failed(path, schedule_persist.WHY_LOST)
         else:
             self.failed(path, "it could not be persisted in time, or its path is excluded from persisting")
 
