@@ -210,7 +210,12 @@ class Master:
             self._registration_count,
             self.overflowed.__contains__,
         )
-        limits = Limits(batch_blocks=max(1, conf.integer("alluxio.job.batch.size")))
+        limits = Limits(
+            batch_blocks=max(1, conf.integer("alluxio.job.batch.size")),
+            batches_per_worker=max(1, conf.integer("alluxio.job.batches.per.worker.max")),
+            batches=max(1, conf.integer("alluxio.job.batches.max")),
+            bytes_per_s=max(0, conf.size_bytes("alluxio.job.bandwidth.max")) or None,
+        )
         dispatcher = Dispatcher(self.block_master, limits, clock.now_ms)
         load_calls = LoadCalls(options)
         loads = LoadKind(LoadParts(self.file_system, self.metadata, self.block_master, load_calls, dispatcher))

@@ -208,3 +208,31 @@ def test_memory_does_not_grow_with_the_number_of_files() -> None:
         tracemalloc.stop()
     assert after - before < 400_000, "the paths alone would take 1.5 MB"
     assert job.settled.counts[0] == job.done_file_count == 30_000
+
+
+def load_for(scheduler: Scheduler, duration_ms: int) -> list[tuple[str, int]]:
+    """Like `load_all`, waking up only when the scheduler asks for it."""
+    done, now_ms = [], 0
+    while now_ms < duration_ms:
+        done += load_all(scheduler, now_ms)
+        now_ms += scheduler.due_in_ms(now_ms) or duration_ms
+    return done
+
+
+def test_all_jobs_share_one_bandwidth() -> None:
+    """An operator protects the line to the storage, however many loads users start."""
+    scheduler = Scheduler(Limits(bytes_per_s=1000))
+    scheduler.set_workers([1, 2])
+    for name, user in (("a", "ann"), ("b", "ann"), ("c", "bob")):
+        scheduler.add(job_with(name, 200, user=user, length=100))
+    assert Counter(job_id for job_id, _ in load_for(scheduler, 10_000)) == {"a": 25, "b": 25, "c": 50}
+
+
+def test_a_slow_load_fills_all_workers() -> None:
+    """With one block at a time all workers are idle; if the first one got each block, it would evict its own."""
+    scheduler = Scheduler(Limits())
+    scheduler.set_workers([1, 2, 3])
+    job = LoadJob("slow", "ann", 100, verifies=False, now_ms=0)
+    find(job, 30, length=100)
+    scheduler.add(job)
+    assert Counter(worker_id for _, worker_id in load_for(scheduler, 30_000)) == {1: 10, 2: 10, 3: 10}

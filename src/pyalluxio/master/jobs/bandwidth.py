@@ -7,7 +7,7 @@ SAVED_MS = 1_000
 
 
 class Bandwidth:
-    """The budget of one job; without a limit it never waits."""
+    """The budget of one job, or of all; without a limit it never waits."""
 
     def __init__(self, bytes_per_s: int | None, now_ms: int) -> None:
         self.bytes_per_s = bytes_per_s

@@ -54,7 +54,7 @@ class Dispatcher:
         """
         if not self._clients:
             # Workers that did not answer earlier may have returned since.
-            self._scheduler = Scheduler(self._limits)
+            self._scheduler.forget_failures()
         self._clients[work.job_id] = _Client(work, send, has_changes)
         registry = self._blocks.registry
 

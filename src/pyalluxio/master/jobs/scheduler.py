@@ -3,7 +3,8 @@
 Rule 1: a worker gets a few blocks at a time, and a second batch before the first one ends, so that it never waits for
         the master. Fast workers get more.
 Rule 2: users take turns by what they were served, and so do the jobs of one user.
-Rule 3: a worker that does not answer gets nothing for a while. Its blocks go to the others.
+Rule 3: a worker that does not answer gets nothing for a while. Its blocks go to other workers.
+Rule 4: all jobs together keep to one bandwidth, and each job to its own. Workers take turns while a limit applies.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from pyalluxio.errors import InvariantViolated
+from pyalluxio.master.jobs.bandwidth import Bandwidth
 from pyalluxio.master.jobs.shares import Shares
 from pyalluxio.master.jobs.task_queue import Refusal, Task, Work
 
@@ -21,6 +23,8 @@ from pyalluxio.master.jobs.task_queue import Refusal, Task, Work
 BLOCK_COST_BYTES = 1 << 20
 PAUSE_MS = 500
 PAUSE_MAX_MS = 15_000
+# Under a common bandwidth, a batch uses this part of a second at most, so that other jobs soon have their turn.
+BATCHES_PER_S = 10
 
 
 class Limits(Struct, frozen=True):
@@ -33,6 +37,7 @@ class Limits(Struct, frozen=True):
     batch_bytes: int = 256 << 20
     batches_per_worker: int = 2
     batches: int = 256
+    bytes_per_s: int | None = None
 
 
 class Batch(Struct, frozen=True, eq=False):
@@ -48,6 +53,7 @@ class _Worker(Struct, eq=False):
     batches: set[int] = field(default_factory=set)
     failure_count: int = 0  # calls in a row that got no answer
     paused_until_ms: int = 0
+    last_batch: int = 0
 
 
 class Scheduler:
@@ -62,6 +68,10 @@ class Scheduler:
         self._workers: dict[int, _Worker] = {}
         self._batches: dict[int, Batch] = {}
         self._last_number = 0
+        self._bandwidth = Bandwidth(limits.bytes_per_s, 0)
+        self._batch_bytes = limits.batch_bytes
+        if limits.bytes_per_s is not None:
+            self._batch_bytes = min(limits.batch_bytes, limits.bytes_per_s // BATCHES_PER_S)
 
     # --- jobs ------------------------------------------------------------------------------------------------------
 
@@ -98,6 +108,11 @@ class Scheduler:
 
     # --- workers ---------------------------------------------------------------------------------------------------
 
+    def forget_failures(self) -> None:
+        """Try all workers again, whether or not they answered the last call."""
+        for worker in self._workers.values():
+            worker.failure_count = worker.paused_until_ms = 0
+
     @property
     def unreachable(self) -> set[int]:
         """The workers that did not answer the last call."""
@@ -124,12 +139,12 @@ class Scheduler:
     def next(self, now_ms: int) -> list[Batch]:
         """Return the batches to send now."""
         free = [
-            (len(worker.batches), worker_id)
+            (len(worker.batches), worker.last_batch, worker_id)
             for worker_id, worker in self._workers.items()
             if len(worker.batches) < self.limits.batches_per_worker and worker.paused_until_ms <= now_ms
         ]
         batches: list[Batch] = []
-        able = [worker_id for _, worker_id in sorted(free)]
+        able = [worker_id for _, _, worker_id in sorted(free)]
         # One batch for each worker in turn: little work is spread over all.
         while able and len(self._batches) < self.limits.batches:
             again = []
@@ -137,7 +152,7 @@ class Scheduler:
                 if len(self._batches) == self.limits.batches:
                     break
                 # Asking every job for every worker takes 30 ms with a hundred of each, and this runs at every event.
-                if not any(job.is_due(now_ms) for job in self._jobs.values()):
+                if self._bandwidth.wait_ms(now_ms) or not any(job.is_due(now_ms) for job in self._jobs.values()):
                     return batches
                 batch = self._batch_for(worker_id, now_ms)
                 if batch is None:
@@ -159,16 +174,19 @@ class Scheduler:
                     continue
                 share = -(-job.waiting_count(now_ms) // max(1, reachable))
                 count_max = max(1, min(self.limits.batch_blocks, share))
-                tasks = job.take(worker_id, now_ms, count_max, self.limits.batch_bytes, has_others=reachable > 1)
+                tasks = job.take(worker_id, now_ms, count_max, self._batch_bytes, has_others=reachable > 1)
                 if not tasks:
                     continue
-                cost = sum(task.piece.length_bytes + BLOCK_COST_BYTES for task in tasks)
+                length_bytes = sum(task.piece.length_bytes for task in tasks)
+                self._bandwidth.spend(length_bytes)
+                cost = length_bytes + len(tasks) * BLOCK_COST_BYTES
                 shares.serve(job_id, cost)
                 self._users.serve(user, cost)
                 self._last_number += 1
                 batch = Batch(self._last_number, job_id, worker_id, tuple(tasks))
                 self._batches[batch.number] = batch
                 self._workers[worker_id].batches.add(batch.number)
+                self._workers[worker_id].last_batch = batch.number
                 return batch
         return None
 
@@ -215,4 +233,4 @@ class Scheduler:
         waits += [
             worker.paused_until_ms - now_ms for worker in self._workers.values() if worker.paused_until_ms > now_ms
         ]
-        return min(waits, default=None)
+        return self._bandwidth.wait_ms(now_ms) or min(waits, default=None)
