@@ -18,6 +18,7 @@ from pyalluxio.master.commit.pipeline import Pipeline
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import bootstrap, create_directory, create_file, get_status, list_status, rename
 from pyalluxio.master.ops import set_attribute as set_attribute_op
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.delete import DeleteRequest
@@ -179,24 +180,15 @@ class SimMaster:
             wanted = SetAttributeRequest(
                 path, xattr={"v": value}, xattr_strategy=XAttrStrategy.TRUNCATE, operation_id=operation_id
             )
-            await master.write_long_planned(
-                None,
-                (path,),
-                lambda context: set_attribute_op.plan_in_pages(context, wanted),
-                lambda context, results: set_attribute_op.run(context, wanted, results),
-            )
+            operation = Operation(set_attribute_op.plan_in_pages, set_attribute_op.run, is_long=True)
+            await master.write_planned(Planned(None, (path,), operation, wanted))
         elif kind == "delete":
             asked = DeleteRequest(arguments[0], recursive=arguments[1], operation_id=operation_id)
             await master.delete(None, asked)
         else:
             module, request = _request(kind, arguments, operation_id)
             paths = (request.path, request.new_path) if kind == "rename" else (request.path,)
-            await master.write_planned(
-                None,
-                paths,
-                lambda context: module.plan(context, request),
-                lambda context, results: module.run(context, request, results),
-            )
+            await master.write_planned(Planned(None, paths, Operation(module.plan, module.run), request))
         return None
 
     def _status(self, path: str) -> tuple[int, bool, bytes]:

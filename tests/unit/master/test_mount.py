@@ -294,7 +294,7 @@ def test_files_that_wait_for_their_storage_keep_the_mount_point(namespace: Names
     mount_at(namespace, "/m")
     for number in range(70):
         namespace.completed_file(f"/elsewhere/f{number}", write_type=ASYNC)
-        namespace.run(schedule_persist.run, f"/elsewhere/f{number}", 0)
+        namespace.run(schedule_persist.run, f"/elsewhere/f{number}")
     namespace.file("/m/open", write_type=ASYNC)
     for path in ("/m/a", "/m/b"):
         namespace.completed_file(path, [5], write_type=ASYNC)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from pyalluxio import path as paths
@@ -50,7 +52,7 @@ def test_queued_whatever_its_state(namespace: Namespace, state: str) -> None:
     namespace.completed_file("/f", [5])
     file_id = inode(namespace, "/f").id
     namespace.emit(UpdateInodeEntry(id=file_id, persistence_state=state))
-    namespace.run(schedule_persist.run, "/f", 70, user="eve")
+    namespace.run(partial(schedule_persist.run, wait_ms=70), "/f", user="eve")
     assert states(namespace, "/f") == [TO_BE_PERSISTED]
     assert namespace.effects == [PersistFile(file_id, 70)]
     with namespace.store.read() as view:

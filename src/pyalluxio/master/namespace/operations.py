@@ -13,8 +13,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from pyalluxio.conf import Configuration
@@ -32,7 +33,7 @@ from pyalluxio.master.namespace.folder_records import FolderRecords
 from pyalluxio.master.namespace.published_files import PublishedFiles
 from pyalluxio.master.namespace.under_storages import UnderStorages
 from pyalluxio.master.ops import changes, checks, create_path, delete, intents, rename, set_attribute
-from pyalluxio.master.ops.changes import ChangeRequest
+from pyalluxio.master.ops.changes import ChangeRequest, Planned
 from pyalluxio.master.ops.context import BlockLocation, Chunks, OpContext, OpSettings, ReadContext, in_batches
 from pyalluxio.master.ops.delete import DeletePlan, DeleteRequest, UfsOutcome
 from pyalluxio.master.ops.free import FreeResult
@@ -49,8 +50,6 @@ from pyalluxio.wire.groups import GroupMapping
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-# Returns the steps, possibly after yielding between parts of the work.
-Plan = Callable[[ReadContext], "Generator[None, ReadContext, tuple[UfsStep, ...]] | tuple[UfsStep, ...]"]
 
 PLANS_MAX = 5
 _ROOT_OPTION = "alluxio.master.mount.table.root.option."
@@ -215,6 +214,61 @@ class FileSystemMaster:
         self.check_serving()
         return await self.pipeline.submit(lambda batch: operation(self.context_of(batch, user)), paths, own_lock)
 
+    async def write_planned(self, planned: Planned, begun: Begun | None = None) -> Any:
+        """Run an operation whose plan may have steps on the under storage, and return its result.
+
+        begun    its intent and the lock on its paths, if they exist already
+        """
+        if planned.operation.is_long:
+            self.check_serving()
+            return await self._write_with_storage(planned, planned.paths, begun)
+        with self.view(planned.user) as context:
+            steps = planned.plan(context)
+        if not steps and begun is None:
+            try:
+                return await self.write(planned.user, planned.run, planned.paths)
+            except StalePlan:
+                pass  # the state changed in between, and steps are needed now
+        return await self._write_with_storage(planned, locked_paths(planned.paths, steps), begun)
+
+    async def _write_with_storage(self, planned: Planned, locked: tuple[str, ...], begun: Begun | None) -> Any:
+        """Lock, plan, carry out the steps, submit; repeat this while the namespace changes in between.
+
+        It belongs to one leadership: after its end, no further step is carried out.
+        """
+        fence = self.pipeline.fence()
+        request = planned.request if planned.is_whole else None
+        for attempt in range(1, PLANS_MAX + 1):
+            async with self._held(locked, begun) as lock:
+                change = Change(lock, fence, self._whole(planned.user, request, lock.paths, begun))
+                try:
+                    steps = await self.read_in_parts(planned.user, planned.plan)
+                    if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
+                        if begun is not None:
+                            raise StalePlan.at(planned.paths[0])
+                        locked = locked_paths(planned.paths, steps)
+                        continue  # parents were deleted meanwhile: lock those to be created, too
+                    work = self._carry_out_and_submit(planned, steps, change)
+                    return await (self._to_the_end(work, lock) if steps else work)
+                except StalePlan:
+                    if attempt == PLANS_MAX:
+                        raise
+        raise StalePlan.at(planned.paths[0])
+
+    async def _carry_out_and_submit(self, planned: Planned, steps: Sequence[UfsStep], change: Change) -> Any:
+        try:
+            if any(intents.changes_storage(step) for step in steps):
+                await self.whole_changes.begin(change)
+            is_repeated = change.whole is not None and change.whole.is_resumed
+            results = await self._do(steps, change.fence, is_repeated=is_repeated) if steps else UfsResults()
+            run = partial(planned.run, results=results)
+            if planned.operation.is_long:
+                return await self._write_long_in(change, planned.user, run)
+            return await self._write_in(change, planned.user, run, planned.paths)
+        except BaseException as error:
+            await self.whole_changes.failed(change, error)
+            raise
+
     async def _write_in(
         self, change: Change, user: str | None, operation: Callable[[OpContext], T], paths: tuple[str, ...]
     ) -> T:
@@ -226,81 +280,6 @@ class FileSystemMaster:
             return operation(self.context_of(batch, user))
 
         return await self.pipeline.submit(run if change.whole is None else change.whole.around(run), paths, change.lock)
-
-    async def write_planned(
-        self,
-        user: str | None,
-        paths: tuple[str, ...],
-        plan: Callable[[ReadContext], tuple[UfsStep, ...]],
-        run: Callable[[OpContext, UfsResults], T],
-        request: ChangeRequest | None = None,
-        begun: Begun | None = None,
-    ) -> T:
-        """Run an operation whose plan may have steps on the under storage.
-
-        request  the request, if it must be applied completely or not at all
-        begun    its intent and the lock on its paths, if they exist already
-        """
-        with self.view(user) as context:
-            steps = plan(context)
-        if not steps and begun is None:
-            try:
-                return await self.write(user, lambda context: run(context, UfsResults()), paths)
-            except StalePlan:
-                pass  # the state changed in between, and steps are needed now
-
-        async def submit(results: UfsResults, change: Change) -> T:
-            return await self._write_in(change, user, lambda context: run(context, results), paths)
-
-        return await self._write_with_storage(user, paths, locked_paths(paths, steps), plan, submit, request, begun)
-
-    async def _write_with_storage(
-        self,
-        user: str | None,
-        paths: tuple[str, ...],
-        locked: tuple[str, ...],
-        plan: Plan,
-        submit: Callable[[UfsResults, Change], Awaitable[T]],
-        request: ChangeRequest | None = None,
-        begun: Begun | None = None,
-    ) -> T:
-        """Lock, plan, carry out the steps, submit; repeat this while the namespace changes in between.
-
-        It belongs to one leadership: after its end, no further step is carried out.
-        """
-        fence = self.pipeline.fence()
-        for attempt in range(1, PLANS_MAX + 1):
-            async with self._held(locked, begun) as lock:
-                change = Change(lock, fence, self._whole(user, request, lock.paths, begun))
-                try:
-                    steps = await self.read_in_parts(user, plan)
-                    if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
-                        if begun is not None:
-                            raise StalePlan.at(paths[0])
-                        locked = locked_paths(paths, steps)
-                        continue  # parents were deleted meanwhile: lock those to be created, too
-                    work = self._carry_out_and_submit(steps, submit, change)
-                    return await (self._to_the_end(work, lock) if steps else work)
-                except StalePlan:
-                    if attempt == PLANS_MAX:
-                        raise
-        raise StalePlan.at(paths[0])
-
-    async def _carry_out_and_submit(
-        self,
-        steps: Sequence[UfsStep],
-        submit: Callable[[UfsResults, Change], Awaitable[T]],
-        change: Change,
-    ) -> T:
-        try:
-            if any(intents.changes_storage(step) for step in steps):
-                await self.whole_changes.begin(change)
-            is_repeated = change.whole is not None and change.whole.is_resumed
-            results = await self._do(steps, change.fence, is_repeated=is_repeated) if steps else UfsResults()
-            return await submit(results, change)
-        except BaseException as error:
-            await self.whole_changes.failed(change, error)
-            raise
 
     async def _do(self, steps: Sequence[UfsStep], fence: Fence, *, is_repeated: bool = False) -> UfsResults:
         with waiting_for(Wait.STORAGE):
@@ -381,23 +360,6 @@ class FileSystemMaster:
         self.check_serving()
         change.fence.check()
         return await self._submit_long(user, start, change.lock, change.whole)
-
-    async def write_long_planned(
-        self,
-        user: str | None,
-        paths: tuple[str, ...],
-        plan: Plan,
-        run: Callable[[OpContext, UfsResults], Chunks[T]],
-        request: ChangeRequest | None = None,
-        begun: Begun | None = None,
-    ) -> T:
-        """Run a long operation that needs the under storage first, with `paths` locked throughout."""
-        self.check_serving()
-
-        async def submit(results: UfsResults, change: Change) -> T:
-            return await self._write_long_in(change, user, lambda context: run(context, results))
-
-        return await self._write_with_storage(user, paths, paths, plan, submit, request, begun)
 
     def is_done(self, operation_id: OperationId | None) -> bool:
         """Return whether a repeated call was already applied. This never changes back, so it needs no confirmation.
@@ -509,19 +471,11 @@ class FileSystemMaster:
         if isinstance(request, DeleteRequest):
             await self.delete(user, request, begun=begun)
             return None
-        operation, paths = changes.operation_of(request), changes.paths_of(request)
-        if not (operation.is_long or begun or changes.may_need_storage(request)):
+        planned = Planned(user, changes.paths_of(request), changes.operation_of(request), request, is_whole=True)
+        if not (planned.operation.is_long or begun or changes.may_need_storage(request)):
             # A plan would only repeat the checks, a third of the CPU time of such a call.
-            return await self.write(user, lambda context: operation.run(context, request, UfsResults()), paths)
-        write: Callable[..., Awaitable[Any]] = self.write_long_planned if operation.is_long else self.write_planned
-        return await write(
-            user,
-            paths,
-            lambda context: operation.plan(context, request),
-            lambda context, results: operation.run(context, request, results),
-            request,
-            begun,
-        )
+            return await self.write(user, planned.run, planned.paths)
+        return await self.write_planned(planned, begun)
 
     @asynccontextmanager
     async def _held(self, paths: tuple[str, ...], begun: Begun | None) -> AsyncIterator[PathLock]:

@@ -8,14 +8,14 @@ from typing import Any
 from msgspec import Struct
 
 from pyalluxio.master.ops import create_directory, create_file, rename, set_acl, set_attribute
-from pyalluxio.master.ops.context import OpContext, run_at_once
+from pyalluxio.master.ops.context import OpContext, ReadContext, run_at_once
 from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
-from pyalluxio.master.ops.ufs_steps import UfsResults
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
 
 ChangeRequest = (
     CreateFileRequest | CreateDirectoryRequest | DeleteRequest | RenameRequest | SetAttributeRequest | SetAclRequest
@@ -30,7 +30,28 @@ class Operation(Struct, frozen=True):
 
     plan: Callable[..., Any]
     run: Callable[..., Any]
-    is_long: bool
+    is_long: bool = False
+
+
+class Planned(Struct, frozen=True):
+    """One call of an operation that may need the under storage.
+
+    user      None for the master's own work
+    paths     those that it changes
+    is_whole  the request is a `ChangeRequest`, which the next leader completes if this one dies
+    """
+
+    user: str | None
+    paths: tuple[str, ...]
+    operation: Operation
+    request: Any
+    is_whole: bool = False
+
+    def plan(self, context: ReadContext) -> Any:
+        return self.operation.plan(context, self.request)
+
+    def run(self, context: OpContext, results: UfsResults = NO_RESULTS) -> Any:
+        return self.operation.run(context, self.request, results)
 
 
 def _set_attribute_at_once(context: OpContext, request: SetAttributeRequest, results: UfsResults) -> None:

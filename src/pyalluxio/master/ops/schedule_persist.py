@@ -27,9 +27,10 @@ def plan(context: ReadContext, path: str, operation_id: OperationId | None = Non
 def run(
     context: OpContext,
     path: str,
+    results: UfsResults = NO_RESULTS,
+    *,
     wait_ms: int = 0,
     operation_id: OperationId | None = None,
-    results: UfsResults = NO_RESULTS,
 ) -> None:
     """Queue a complete file to be persisted, `wait_ms` from now; needs no permission.
 

@@ -23,8 +23,9 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, UfsRefus
 from pyalluxio.journal.entries import TO_BE_PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import persist_done
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults
+from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.persist.persist_history import RECENT_MAX, Attempt, PersistHistory
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
@@ -241,13 +242,8 @@ class Persistence:
         path = self.path_of(file_id)
         if not path:
             return
-        is_stored = await self._master.write_planned(
-            None,
-            (path,),
-            lambda context: persist_done.plan_stored(context, file_id),
-            lambda context, results: persist_done.run_stored(context, file_id, results),
-        )
-        if is_stored:
+        operation = Operation(persist_done.plan_stored, persist_done.run_stored)
+        if await self._master.write_planned(Planned(None, (path,), operation, file_id)):
             self._leave(file_id)
 
     # --- workers ---------------------------------------------------------------------------------------------------
@@ -413,20 +409,10 @@ class Persistence:
             self._leave(file_id)
             await self._discard(file_id)
             return
-        failure: StepResult | None = None
-
-        def run(context: OpContext, results: UfsResults) -> bool:
-            nonlocal failure
-            failure = results.by_path.get(path)
-            return persist_done.run(context, file_id, results)
-
         try:
-            done = await self._master.write_planned(
-                None,
-                (path,),
-                lambda context: persist_done.plan(context, file_id, self._temp_path(context, file_id)),
-                run,
-            )
+            planned = Planned(None, (path,), Operation(_plan_publishing, _run_publishing), file_id)
+            done, results = await self._master.write_planned(planned)
+            failure: StepResult | None = results.by_path.get(path)
         except NotLeader:
             raise
         except FileDoesNotExist:
@@ -447,13 +433,6 @@ class Persistence:
             self._queue.failed(file_id, self._now_ms(), is_refused=failure.is_refused)
             self._ended(file_id, path, f"It was written, but could not be renamed to its final name: {failure.error}")
 
-    @staticmethod
-    def _temp_path(context: ReadContext, file_id: int) -> str:
-        inode = context.tx.get(INODES, file_id)
-        if inode is None:
-            raise FileDoesNotExist(f"File {file_id} was deleted while it was being persisted.")
-        return persist_done.temp_path(context, inode)
-
     async def _discard(self, file_id: int) -> None:
         """Remove the content of a file that was deleted while a worker wrote it, from whichever mount has it."""
         with self._master.view() as context:
@@ -467,6 +446,17 @@ class Persistence:
                 await ufs.delete_file(persist_path(mount.ufs_uri, own, file_id))
             except AlluxioError as error:
                 log.warning("Could not look for leftovers of file %d in %s: %s", file_id, mount.ufs_uri, error)
+
+
+def _plan_publishing(context: ReadContext, file_id: int) -> tuple[UfsStep, ...]:
+    inode = context.tx.get(INODES, file_id)
+    if inode is None:
+        raise FileDoesNotExist(f"File {file_id} was deleted while it was being persisted.")
+    return persist_done.plan(context, file_id, persist_done.temp_path(context, inode))
+
+
+def _run_publishing(context: OpContext, file_id: int, results: UfsResults) -> tuple[bool, UfsResults]:
+    return persist_done.run(context, file_id, results), results
 
 
 def _log_mistake(task: asyncio.Task[None]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from pyalluxio import path as paths
@@ -10,6 +11,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, free, intents, live_writers, schedule_persist
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.free import FreeRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
@@ -120,12 +122,9 @@ class AttributeCalls:
     async def schedule_async_persistence(self, request: Any, call: Call) -> Any:
         path, options = paths.parse(request.path), request.options
         operation_id = call_id(options.commonOptions, call.user, "ScheduleAsyncPersistence", path)
-        await self._master.write_planned(
-            call.user,
-            (path,),
-            lambda context: schedule_persist.plan(context, path, operation_id),
-            lambda context, results: schedule_persist.run(
-                context, path, options.persistenceWaitTime, operation_id, results
-            ),
+        operation = Operation(
+            partial(schedule_persist.plan, operation_id=operation_id),
+            partial(schedule_persist.run, wait_ms=options.persistenceWaitTime, operation_id=operation_id),
         )
+        await self._master.write_planned(Planned(call.user, (path,), operation, path))
         return messages.ScheduleAsyncPersistencePResponse()

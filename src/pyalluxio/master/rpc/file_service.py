@@ -17,6 +17,7 @@ from pyalluxio.master.namespace.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.namespace.unlisted_files import UnlistedFiles
 from pyalluxio.master.ops import complete_file, create_file, get_new_block_id, hidden_files
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.rpc import file_requests as requests
@@ -154,12 +155,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)
-        await self._master.write_planned(
-            call.user,
-            (wanted.path,),
-            lambda context: complete_file.plan(context, wanted),
-            lambda context, results: complete_file.run(context, wanted, results),
-        )
+        operation = Operation(complete_file.plan, complete_file.run)
+        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
         return messages.CompleteFilePResponse()

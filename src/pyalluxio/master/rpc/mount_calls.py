@@ -15,6 +15,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import mount, unmount
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.mount import MountRequest
 from pyalluxio.master.ops.unmount import NotPersistedYet
 from pyalluxio.master.rpc.call_ids import call_id
@@ -46,23 +47,15 @@ class MountCalls:
         if self._master.is_done(wanted.operation_id):
             return messages.MountPResponse()
         await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE)
-        await self._master.write_long_planned(
-            call.user,
-            (wanted.path,),
-            lambda context: mount.plan(context, wanted),
-            lambda context, results: mount.run(context, wanted, results),
-        )
+        operation = Operation(mount.plan, mount.run, is_long=True)
+        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         self._metadata.absent.forget(wanted.path)
         return messages.MountPResponse()
 
     async def update_mount(self, request: Any, call: Call) -> Any:
         wanted = _mount_request(request, "UpdateMount", call, "")
-        await self._master.write_planned(
-            call.user,
-            (wanted.path,),
-            lambda context: mount.plan_update(context, wanted),
-            lambda context, results: mount.run_update(context, wanted, results),
-        )
+        operation = Operation(mount.plan_update, mount.run_update)
+        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         return messages.UpdateMountPResponse()
 
     async def unmount(self, request: Any, call: Call) -> Any:
