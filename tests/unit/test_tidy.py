@@ -7,8 +7,10 @@ import re
 import subprocess
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
+import grimp
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -217,3 +219,10 @@ def test_shell_scripts_can_be_run() -> None:
     scripts = [file for file in written_files() if file.read_bytes()[:2] == b"#!"]
     assert scripts
     assert not [label(file) for file in scripts if not file.stat().st_mode & 0o100]
+
+
+def test_no_modules_import_each_other() -> None:
+    """Modules in a cycle can only be understood together, even if one import is late or only for types."""
+    graph = grimp.build_graph("pyalluxio", cache_dir=None)
+    modules = {name for name in graph.modules if not graph.find_children(name)}
+    TopologicalSorter({name: graph.find_modules_directly_imported_by(name) & modules for name in modules}).prepare()

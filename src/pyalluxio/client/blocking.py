@@ -21,8 +21,9 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mappin
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar, overload
 
 from pyalluxio.client.blocking_files import BufferedFile, FileReader, FileWriter, TextFile, WritableFile
-from pyalluxio.client.file_system import AsyncFileSystem, StrPath
+from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.open_mode import open_mode
+from pyalluxio.client.path_calls import StrPath
 from pyalluxio.client.session import Session
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.wire import grpc_after_fork

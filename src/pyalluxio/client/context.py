@@ -10,7 +10,7 @@ import random
 import time
 from collections.abc import Callable, Collection, Coroutine, Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 from weakref import WeakSet
 
 from pyalluxio.client.options import Defaults
@@ -22,7 +22,6 @@ from pyalluxio.wire.methods import method
 if TYPE_CHECKING:
     from pyalluxio.client.block_folders import BlockFolders
     from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
-    from pyalluxio.client.file_writer import AsyncFileWriter
     from pyalluxio.client.master_client import MasterClient
     from pyalluxio.client.moved_bytes import MovedBytes
     from pyalluxio.client.renewals import Renewals
@@ -45,6 +44,12 @@ REPORT_BUSY_AFTER_S = 30.0
 ANSWERS_WITHIN_S = 5.0
 # This process, or its host, has too many open files.
 _TOO_MANY_OPEN = frozenset({errno.EMFILE, errno.ENFILE})
+
+
+class Unfinished(Protocol):
+    """A file that is being written."""
+
+    async def abandon(self) -> None: ...
 
 
 class Context:
@@ -81,7 +86,7 @@ class Context:
         self._workers_known_at_s: float | None = None
         self._background: set[asyncio.Task[None]] = set()
         self._cleanups: set[asyncio.Future[object]] = set()
-        self.writers: WeakSet[AsyncFileWriter] = WeakSet()  # of unfinished files
+        self.writers: WeakSet[Unfinished] = WeakSet()  # of unfinished files
         self._wait_reported_at_s: float | None = None
 
     @cached_property

@@ -30,7 +30,7 @@ from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, 
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
 
 
 class Plan:
@@ -38,7 +38,7 @@ class Plan:
 
     def __init__(
         self,
-        fs: AsyncFileSystem,
+        fs: PathCalls,
         preserve: bool = False,
         *,
         is_literal: bool = False,

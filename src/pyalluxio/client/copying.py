@@ -21,8 +21,8 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidFileSize, rai
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.file_reader import AsyncFileReader
-    from pyalluxio.client.file_system import AsyncFileSystem
     from pyalluxio.client.file_writer import AsyncFileWriter
+    from pyalluxio.client.path_calls import PathCalls
     from pyalluxio.client.policy import Policy
 
 BUFFER_BYTES = 8 << 20
@@ -53,7 +53,7 @@ class Copier:
     progress      gets the files, and provides the function that counts bytes
     """
 
-    fs: AsyncFileSystem
+    fs: PathCalls
     parallel: int
     buffer_bytes: int = BUFFER_BYTES
     preserve: bool = False
@@ -148,7 +148,7 @@ class Copier:
 
 
 @contextlib.asynccontextmanager
-async def _removed_on_failure(fs: AsyncFileSystem, path: str, written: Collection[int]) -> AsyncIterator[None]:
+async def _removed_on_failure(fs: PathCalls, path: str, written: Collection[int]) -> AsyncIterator[None]:
     """Delete the unfinished file of a failed copy, which official masters keep.
 
     written  the ids of the files that this copy has written; any other at the path belongs to another writer
@@ -164,7 +164,7 @@ async def _removed_on_failure(fs: AsyncFileSystem, path: str, written: Collectio
 
 
 async def copy_content(
-    fs: AsyncFileSystem,
+    fs: PathCalls,
     reader: AsyncFileReader,
     target: str,
     buffer_bytes: int,
@@ -207,7 +207,7 @@ async def copy_content(
         await write_whole(fs, writer, fill, **wanted)
 
 
-async def take_over(fs: AsyncFileSystem, path: str, like: FileInfo) -> None:
+async def take_over(fs: PathCalls, path: str, like: FileInfo) -> None:
     """Give a path the owner, group, mode and ACL of another; only superusers may change the owner."""
     now = await fs.get_status(path)
     owner = like.owner if like.owner != now.owner else ""

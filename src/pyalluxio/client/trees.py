@@ -21,7 +21,7 @@ from pyalluxio.client.copying import Advance, Copier
 from pyalluxio.errors import InvalidPath, IsDirectory, NotDirectory, NotFound
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_system import AsyncFileSystem, StrPath
+    from pyalluxio.client.path_calls import PathCalls, StrPath
 
 # Gets the bytes that are copied so far, and those of all files.
 Progress = Callable[[int, int], object]
@@ -29,7 +29,7 @@ Progress = Callable[[int, int], object]
 ANY_DEPTH = "**"
 
 
-async def walk(fs: AsyncFileSystem, top: str) -> AsyncIterator[tuple[str, list[str], list[str]]]:
+async def walk(fs: PathCalls, top: str) -> AsyncIterator[tuple[str, list[str], list[str]]]:
     """Yield each directory's path, and the names of its directories and files; see `AsyncFileSystem.walk`."""
     waiting = [top]
     while waiting:
@@ -49,7 +49,7 @@ async def walk(fs: AsyncFileSystem, top: str) -> AsyncIterator[tuple[str, list[s
         waiting += [paths.join(directory, name) for name in reversed(directories)]
 
 
-async def glob(fs: AsyncFileSystem, pattern: str) -> list[str]:
+async def glob(fs: PathCalls, pattern: str) -> list[str]:
     """Return the paths that match a pattern; see `AsyncFileSystem.glob`."""
     parts = [part for part in _without_authority(pattern).split("/") if part not in ("", ".")]
     fixed = 0
@@ -68,7 +68,7 @@ async def glob(fs: AsyncFileSystem, pattern: str) -> list[str]:
         return []
 
 
-async def _matching(fs: AsyncFileSystem, base: str, steps: Sequence[re.Pattern[str] | None]) -> AsyncIterator[str]:
+async def _matching(fs: PathCalls, base: str, steps: Sequence[re.Pattern[str] | None]) -> AsyncIterator[str]:
     """Yield what matches below a directory, listing only directories that match."""
     step, rest = steps[0], steps[1:]
     assert step is not None
@@ -124,7 +124,7 @@ def _without_authority(pattern: str) -> str:
 # --- copying ----------------------------------------------------------------------------------------------------------
 
 
-async def put(fs: AsyncFileSystem, source: StrPath, target: str, recursive: bool, **options: Any) -> None:
+async def put(fs: PathCalls, source: StrPath, target: str, recursive: bool, **options: Any) -> None:
     """Copy local files into the cluster; see `AsyncFileSystem.put`."""
     plan, local = Plan(fs, is_literal=True), Path(source)
     if local.is_dir() and not recursive:
@@ -133,7 +133,7 @@ async def put(fs: AsyncFileSystem, source: StrPath, target: str, recursive: bool
     await plan.carry_out(_copier(fs, **options))
 
 
-async def get(fs: AsyncFileSystem, source: str, target: StrPath, recursive: bool, **options: Any) -> None:
+async def get(fs: PathCalls, source: str, target: StrPath, recursive: bool, **options: Any) -> None:
     """Copy files of the cluster to this machine; see `AsyncFileSystem.get`."""
     plan = Plan(fs, is_literal=True)
     if not recursive and (await fs.get_status(source)).is_directory:
@@ -142,7 +142,7 @@ async def get(fs: AsyncFileSystem, source: str, target: StrPath, recursive: bool
     await plan.carry_out(_copier(fs, **options))
 
 
-async def copy(fs: AsyncFileSystem, source: str, target: str, recursive: bool, **options: Any) -> None:
+async def copy(fs: PathCalls, source: str, target: str, recursive: bool, **options: Any) -> None:
     """Copy inside the cluster; see `AsyncFileSystem.copy`."""
     plan = Plan(fs, is_literal=True)
     if not recursive and (await fs.get_status(source)).is_directory:
@@ -155,7 +155,7 @@ def _needs_recursive(source: StrPath) -> str:
     return f"{os.fspath(source)} is a directory; copy it with recursive=True."
 
 
-def _copier(fs: AsyncFileSystem, *, parallel: int, overwrite: bool = True, progress: Progress | None) -> Copier:
+def _copier(fs: PathCalls, *, parallel: int, overwrite: bool = True, progress: Progress | None) -> Copier:
     if progress is None:
         return Copier(fs, parallel, overwrite=overwrite)
     shown = progress
@@ -178,7 +178,7 @@ def _copier(fs: AsyncFileSystem, *, parallel: int, overwrite: bool = True, progr
 
 
 async def read_many(
-    fs: AsyncFileSystem, files: Iterable[StrPath], parallel: int, read_type: str | None
+    fs: PathCalls, files: Iterable[StrPath], parallel: int, read_type: str | None
 ) -> AsyncGenerator[bytes, None]:
     """Yield the content of each file; see `AsyncFileSystem.read_many`."""
     reading: deque[asyncio.Task[bytes]] = deque()

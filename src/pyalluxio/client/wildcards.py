@@ -11,12 +11,12 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, NotFound
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
 
 WILDCARD = "*"
 
 
-async def expand(fs: AsyncFileSystem, path: str) -> AsyncIterator[str]:
+async def expand(fs: PathCalls, path: str) -> AsyncIterator[str]:
     """Yield the paths that a path with `*` matches.
 
     Raises:   FileDoesNotExist: nothing matches.

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from fsspec.asyn import AbstractAsyncStreamedFile
+from fsspec.asyn import AbstractAsyncStreamedFile, AsyncFileSystem
 
 from pyalluxio.client.file_reader import AsyncFileReader
 from pyalluxio.client.file_writer import AsyncFileWriter
 from pyalluxio.fsspec.details import details_of
-
-if TYPE_CHECKING:
-    from pyalluxio.fsspec.file_system import AlluxioFileSystem
 
 
 class AsyncAlluxioFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
@@ -19,7 +16,7 @@ class AsyncAlluxioFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
 
     closed: bool
 
-    def __init__(self, fs: AlluxioFileSystem, path: str, mode: str, core: AsyncFileReader | AsyncFileWriter) -> None:
+    def __init__(self, fs: AsyncFileSystem, path: str, mode: str, core: AsyncFileReader | AsyncFileWriter) -> None:
         self._core = core
         self._details = details_of(core.status)
         super().__init__(fs, path, mode, size=core.status.length, cache_type="none")

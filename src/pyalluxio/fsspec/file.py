@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
+from fsspec.asyn import AsyncFileSystem
 from fsspec.spec import AbstractBufferedFile
 
 from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
@@ -14,9 +15,6 @@ from pyalluxio.client.file_writer import AsyncFileWriter
 from pyalluxio.client.whole_file import write_whole
 from pyalluxio.errors import OutOfRange
 from pyalluxio.fsspec.details import details_of
-
-if TYPE_CHECKING:
-    from pyalluxio.fsspec.file_system import AlluxioFileSystem
 
 
 class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
@@ -28,7 +26,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def __init__(
         self,
-        fs: AlluxioFileSystem,
+        fs: AsyncFileSystem,
         path: str,
         mode: str = "rb",
         block_size: int | str | None = "default",

@@ -10,17 +10,15 @@ from __future__ import annotations
 import asyncio
 import functools
 import logging
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.ufs.in_parallel import in_parallel
 from pyalluxio.ufs.object_errors import NotOffered
 from pyalluxio.ufs.objects import Stored
 from pyalluxio.ufs.s3_parts import PartLimits
+from pyalluxio.ufs.s3_requests import S3Requests
 from pyalluxio.ufs.s3_services import Service
-
-if TYPE_CHECKING:
-    from pyalluxio.ufs.s3 import S3Objects
 
 log = logging.getLogger(__name__)
 
@@ -30,7 +28,7 @@ PART_PAUSES_S = (1.0, 4.0, 16.0)
 _KEPT = ("ContentType", "ContentEncoding", "CacheControl", "ContentDisposition", "ContentLanguage", "Metadata")
 
 
-async def copy(objects: S3Objects, service: Service, source: Stored, target: str) -> None:
+async def copy(objects: S3Requests, service: Service, source: Stored, target: str) -> None:
     """Copy an object, replacing one with the target's key. Raises AlreadyExists: it changed meanwhile."""
     length_bytes, limits = source.length_bytes, service.limits
     if not service.copies_parts or not length_bytes:
@@ -48,7 +46,7 @@ def _condition(source: Stored) -> dict[str, str]:
     return {"CopySourceIfMatch": f'"{source.content_hash}"'} if source.content_hash else {}
 
 
-async def _copy_whole(objects: S3Objects, limits: PartLimits, source: Stored, target: str) -> None:
+async def _copy_whole(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
     request = functools.partial(
         objects.ask,
         "copy_object",
@@ -69,7 +67,7 @@ async def _copy_whole(objects: S3Objects, limits: PartLimits, source: Stored, ta
         await request()
 
 
-async def _copy_parts(objects: S3Objects, limits: PartLimits, source: Stored, target: str) -> None:
+async def _copy_parts(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
     upload_id = await objects.begin_upload(target, **{name: about[name] for name in _KEPT if about.get(name)})
@@ -117,7 +115,7 @@ async def _copy_parts(objects: S3Objects, limits: PartLimits, source: Stored, ta
             raise UfsError(f"The copy {target} of {source.key} has {there} instead of {source.length_bytes} bytes.")
 
 
-async def _about(objects: S3Objects, source: Stored) -> tuple[dict[str, Any], int | None]:
+async def _about(objects: S3Requests, source: Stored) -> tuple[dict[str, Any], int | None]:
     """Return the attributes of an object, and the size of its first part if the service knows it."""
     if "-" in (source.content_hash or ""):
         try:

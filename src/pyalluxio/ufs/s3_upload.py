@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from io import BytesIO
-from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.ufs.interface import UfsWriter
 from pyalluxio.ufs.obstore_objects import PARTS_AT_ONCE
 from pyalluxio.ufs.s3_parts import Cut
-
-if TYPE_CHECKING:
-    from pyalluxio.ufs.s3 import S3Objects
+from pyalluxio.ufs.s3_requests import S3Requests
 
 ABORT_WAIT_S = 10.0
 LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which halves the memory
@@ -21,7 +18,7 @@ LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which hal
 class S3Writer(UfsWriter):
     """Keeps the part that is being filled and those that are being uploaded in memory."""
 
-    def __init__(self, objects: S3Objects, key: str, cut: Cut, parts_max: int) -> None:
+    def __init__(self, objects: S3Requests, key: str, cut: Cut, parts_max: int) -> None:
         self._objects = objects
         self._key = key
         self._cut = cut

@@ -3,13 +3,13 @@
 from pyalluxio.worker.store.block_store import (
     BlockIsRead,
     BlockStore,
-    CommittedBlock,
     Evicted,
     Placed,
     TemporaryBlock,
 )
+from pyalluxio.worker.store.block_table import CommittedBlock, Location
 from pyalluxio.worker.store.changes import ChangeLog
-from pyalluxio.worker.store.tiers import DirectorySpec, Location
+from pyalluxio.worker.store.tiers import DirectorySpec
 
 __all__ = [
     "BlockIsRead",

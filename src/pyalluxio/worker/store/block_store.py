@@ -31,25 +31,10 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, block_mark, file_id_of_block
-from pyalluxio.worker.store.block_table import BlockTable
+from pyalluxio.worker.store.block_table import BlockTable, CommittedBlock, Location
 from pyalluxio.worker.store.changes import ChangeLog
 from pyalluxio.worker.store.file_ids import FileIds
-from pyalluxio.worker.store.tiers import Directory, DirectorySpec, Location, build_directories
-from pyalluxio.worker.store.use_order import NONE
-
-
-class CommittedBlock(Struct, gc=False):
-    """A block that can be read. Not tracked by the garbage collector: there may be a million, without references."""
-
-    block_id: BlockId
-    length_bytes: int
-    location: Location
-    readers: int = 0
-    last_use: int = 0  # a counter: larger means used more recently
-    # Where it is in the eviction order (`UseOrder`).
-    is_evictable: bool = False
-    older: BlockId = NONE
-    newer: BlockId = NONE
+from pyalluxio.worker.store.tiers import Directory, DirectorySpec, build_directories
 
 
 class TemporaryBlock(Struct):

@@ -7,14 +7,37 @@ iterating over all blocks while some are added and removed needs parts that are 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import NamedTuple
+
+from msgspec import Struct
 
 from pyalluxio.ids import SEQUENCE_BITS, BlockId, InodeId
 
-if TYPE_CHECKING:
-    from pyalluxio.worker.store.block_store import CommittedBlock
-
 PARTS = 1024
+NONE = BlockId(-1)
+
+
+class Location(NamedTuple):
+    """One directory of one tier; the master only sees alias and medium."""
+
+    tier: int
+    directory: int
+    tier_alias: str
+    medium: str
+
+
+class CommittedBlock(Struct, gc=False):
+    """A block that can be read. Not tracked by the garbage collector: there may be a million, without references."""
+
+    block_id: BlockId
+    length_bytes: int
+    location: Location
+    readers: int = 0
+    last_use: int = 0  # a counter: larger means used more recently
+    # Where it is in the eviction order (`UseOrder`).
+    is_evictable: bool = False
+    older: BlockId = NONE
+    newer: BlockId = NONE
 
 
 class BlockTable:

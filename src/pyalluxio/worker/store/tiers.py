@@ -8,21 +8,10 @@ The space of a directory:
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from msgspec import Struct
 
-from pyalluxio.worker.store.block_table import BlockTable
+from pyalluxio.worker.store.block_table import BlockTable, Location
 from pyalluxio.worker.store.use_order import UseOrder
-
-
-class Location(NamedTuple):
-    """One directory of one tier; the master only sees alias and medium."""
-
-    tier: int
-    directory: int
-    tier_alias: str
-    medium: str
 
 
 class DirectorySpec(Struct, frozen=True):

@@ -6,15 +6,8 @@ A list linked by block ids. An `OrderedDict` would move all entries when it grow
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
-from pyalluxio.ids import BlockId
-
-if TYPE_CHECKING:
-    from pyalluxio.worker.store.block_store import CommittedBlock
-    from pyalluxio.worker.store.block_table import BlockTable
-
-NONE = BlockId(-1)
+from pyalluxio.worker.store.block_table import NONE, BlockTable, CommittedBlock
 
 
 class UseOrder:

@@ -1,0 +1,647 @@
+"""The calls of the asyncio client on one path at a time; what works on whole directories is built on them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Callable,
+    Collection,
+    Mapping,
+    Sequence,
+)
+from typing import TYPE_CHECKING, Any
+
+from pyalluxio import path as paths
+from pyalluxio.client import acl as acl_text
+from pyalluxio.client import options
+from pyalluxio.client.context import Context
+from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
+from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
+from pyalluxio.client.quick_open import QuickOpen
+from pyalluxio.client.tracebacks import end_at_caller
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    DeadlineExceeded,
+    DirectoryExists,
+    FileDoesNotExist,
+    InvalidArgument,
+    InvalidPath,
+    NotDirectory,
+    NotFound,
+)
+from pyalluxio.wire.gen import file_system_master_pb2 as pb
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import WorkerAddress
+    from pyalluxio.client.file_reader import AsyncFileReader
+    from pyalluxio.client.file_writer import AsyncFileWriter
+    from pyalluxio.client.policy import Policy
+    from pyalluxio.conf import Configuration
+
+log = logging.getLogger(__name__)
+
+StrPath = str | os.PathLike[str]
+
+PERSIST_POLL_S = 0.2
+PERSIST_REPORT_AFTER_S = 5.0
+
+
+@end_at_caller
+class PathCalls:
+    """The part of `AsyncFileSystem` that looks at, changes, reads and writes single paths."""
+
+    def __init__(self, context: Context, configuration: Configuration) -> None:
+        """Take the parts; programs call `connect`."""
+        self._context = context
+        self._master = context.master
+        self.configuration = configuration
+        self._own_authorities: set[str] = set()
+        self.quick = QuickOpen(context)
+
+    @property
+    def defaults(self) -> options.Defaults:
+        """The options of calls that set none, for paths without defaults of their own."""
+        return self._context.defaults_at(None)
+
+    def _defaults_at(self, path: str) -> options.Defaults:
+        return self._context.defaults_at(path)
+
+    def _path(self, named: StrPath) -> str:
+        """Return the path of a file or directory to change.
+
+        Raises:   InvalidPath: it belongs to another cluster or file system, or is not a valid path.
+        """
+        text = os.fspath(named)
+        self._require_own_cluster(text)
+        return paths.parse_own(text)
+
+    def _path_to_read(self, named: StrPath) -> str:
+        """Return a path to read; an invalid one raises FileDoesNotExist, like any other missing path."""
+        text = os.fspath(named)
+        self._require_own_cluster(text)
+        problem = paths.problem_of_name(text)
+        if problem:
+            raise FileDoesNotExist(f'Path "{text}" does not exist: in Alluxio {problem}.')
+        return paths.parse_own(text)
+
+    def _require_own_cluster(self, text: str) -> None:
+        authority = paths.authority(text)
+        if authority and authority not in self._own_authorities:
+            from pyalluxio.conf.addresses import master_rpc_addresses
+
+            if not set(master_rpc_addresses(self.configuration, authority)) <= set(self.master_addresses):
+                raise InvalidPath(
+                    f"The URI authority {authority} does not match the configured value of "
+                    f"{','.join(self.master_addresses)}: connect to that cluster, or leave the authority out."
+                )
+            self._own_authorities.add(authority)
+
+    def _new_path(self, named: StrPath) -> str:
+        """Return a path to create. Raises InvalidPath also if the master would create another path, or hide it."""
+        paths.require_name(os.fspath(named))
+        return self._path(named)
+
+    @contextlib.asynccontextmanager
+    async def _naming_files_on_the_way(self, path: str) -> AsyncIterator[None]:
+        """Let a call fail with NotDirectory if that is why: a part of the path is a file."""
+        try:
+            yield
+        except InvalidArgument as error:
+            if type(error) is InvalidArgument and await self._leads_through_file(path):
+                raise NotDirectory(str(error)) from None
+            raise
+
+    async def _leads_through_file(self, path: str) -> bool:
+        while (path := paths.parent(path)) != paths.ROOT:
+            try:
+                found = await self._master.get_status(path, options.get_status(self._defaults_at(path)))
+                return not found.is_directory
+            except (InvalidArgument, NotFound):
+                continue
+            except AlluxioError:
+                return False
+        return False
+
+    async def leader(self) -> str:
+        """Return `host:port` of the leading master, looking for it if it is not known."""
+        retry = self._master.retry()
+        while True:
+            try:
+                return await self._master.finder.leader()
+            except AlluxioError as error:
+                delay_s = retry.delay_s(error)
+                if delay_s is None:
+                    raise
+                await asyncio.sleep(delay_s)
+
+    @property
+    def master_addresses(self) -> tuple[str, ...]:
+        """Every master of the cluster, as configured."""
+        return self._master.finder.addresses
+
+    # --- looking ----------------------------------------------------------------------------------------------------
+
+    async def exists(self, path: StrPath, *, load_metadata_type: str | None = None) -> bool:
+        """Return whether a path exists."""
+        try:
+            path = self._path_to_read(path)
+        except NotFound:
+            return False
+        wanted = options.exists(self._defaults_at(path), load_metadata_type=load_metadata_type)
+        return await self._master.exists(path, wanted)
+
+    async def get_status(
+        self, path: StrPath, *, load_metadata_type: str | None = None, sync_interval_ms: int | None = None
+    ) -> FileInfo:
+        """Return the status of a path. Raises NotFound if it does not exist."""
+        path = self._path_to_read(path)
+        wanted = options.get_status(
+            self._defaults_at(path), load_metadata_type=load_metadata_type, sync_interval_ms=sync_interval_ms
+        )
+        asked = self.quick.asks_for(path)
+        async with self._naming_files_on_the_way(path):
+            status = await self._master.get_status(path, wanted)
+        self.quick.learn(status, asked)
+        return status
+
+    async def iterate_status(
+        self,
+        path: StrPath,
+        *,
+        recursive: bool = False,
+        load_metadata_type: str | None = None,
+        exclude_mount_info: bool = False,
+        sync_interval_ms: int | None = None,
+    ) -> AsyncIterator[FileInfo]:
+        """Yield a directory's children, all descendants parents first when `recursive`, or a file itself."""
+        pages = self._status_pages(
+            path,
+            recursive=recursive,
+            load_metadata_type=load_metadata_type,
+            exclude_mount_info=exclude_mount_info,
+            sync_interval_ms=sync_interval_ms,
+        )
+        async with contextlib.aclosing(pages):
+            async for page in pages:
+                for found in page:
+                    yield found
+
+    async def _status_pages(
+        self,
+        path: StrPath,
+        *,
+        recursive: bool = False,
+        load_metadata_type: str | None = None,
+        load_metadata_only: bool = False,
+        exclude_mount_info: bool = False,
+        sync_interval_ms: int | None = None,
+        unanswered: Callable[[str], None] | None = None,
+    ) -> AsyncGenerator[list[FileInfo], None]:
+        """Yield what `iterate_status` yields, as it arrives.
+
+        unanswered  gets the reason if the under storage could not be checked; by default it is logged
+        """
+        path = self._path_to_read(path)
+        wanted = options.list_status(
+            self._defaults_at(path),
+            recursive=recursive,
+            load_metadata_type=load_metadata_type,
+            load_metadata_only=load_metadata_only,
+            exclude_mount_info=exclude_mount_info,
+            sync_interval_ms=sync_interval_ms,
+        )
+        listing = self.quick.listing(path, recursive=recursive)
+        async with self._naming_files_on_the_way(path):
+            async for page in self._master.list_status(path, wanted, unanswered):
+                listing.add(page)
+                yield page
+        if not exclude_mount_info:
+            listing.end()
+
+    async def list_status(self, path: StrPath, **wanted: Any) -> list[FileInfo]:
+        """Return what `iterate_status` yields."""
+        return [found async for page in self._status_pages(path, **wanted) for found in page]
+
+    async def list_status_partial(
+        self,
+        path: StrPath,
+        *,
+        recursive: bool = False,
+        batch_size: int | None = None,
+        offset_id: int | None = None,
+        start_after: str | None = None,
+        offset_count: int | None = None,
+        prefix: str | None = None,
+        load_metadata_type: str | None = None,
+    ) -> tuple[list[FileInfo], bool, int]:
+        """Return one page of a listing: (files, more remain, number of direct children or -1 if recursive).
+
+        The next page starts after the id of the last file (`offset_id`), after a path (`start_after`), or after a
+        number of entries (`offset_count`). `prefix` limits the listing to paths that begin with it, relative to `path`.
+        """
+        path = self._path_to_read(path)
+        return await self._master.list_status_partial(
+            path,
+            options.list_status(self._defaults_at(path), recursive=recursive, load_metadata_type=load_metadata_type),
+            offset_id=offset_id,
+            start_after=start_after,
+            offset_count=offset_count,
+            batch_size=batch_size,
+            # The master takes it only with the slash.
+            prefix="/" + prefix.lstrip("/") if prefix else None,
+        )
+
+    async def load_metadata(self, path: StrPath, *, recursive: bool = False, always: bool = True) -> None:
+        """Load metadata of a directory from the under storage, without returning it."""
+        path = self._path_to_read(path)
+        wanted = options.list_status(
+            self._defaults_at(path),
+            recursive=recursive,
+            load_metadata_type="ALWAYS" if always else "ONCE",
+            load_metadata_only=True,
+        )
+        async for _ in self._master.list_status(path, wanted):
+            continue
+
+    async def check_access(self, path: StrPath, bits: str) -> None:
+        """Raise PermissionDenied unless this user has the permissions `bits` (such as `rw-`) on a path."""
+        path = self._path_to_read(path)
+        wanted = pb.CheckAccessPOptions(
+            bits=acl_text.bits_of(bits) + 1,  # type: ignore[arg-type]  # the wire counts from 1
+            commonOptions=options.common(self._defaults_at(path)),
+        )
+        await self._master.check_access(path, wanted)
+
+    async def inconsistent_paths(self, path: StrPath) -> list[str]:
+        """Return the paths at and below `path` that differ from the under storage, which is listed again for this."""
+        path = self._path_to_read(path)
+        wanted = pb.CheckConsistencyPOptions(commonOptions=options.common(self._defaults_at(path)))
+        return list((await self._master.check_consistency(path, wanted)).inconsistentPaths)
+
+    async def needs_sync(self, path: StrPath) -> None:
+        """Make the next access to a path compare it with the under storage, regardless of the sync interval."""
+        await self._master.needs_sync(self._path(path))
+
+    async def skip_sync(self, path: StrPath) -> None:
+        """Let accesses to a path trust the known metadata, as if it had just been compared with the under storage."""
+        await self._master.set_attribute(self._path(path), pb.SetAttributePOptions(countsAsSynced=True))
+
+    async def start_sync(self, path: StrPath) -> None:
+        """Keep the metadata at and below a path in sync with the under storage."""
+        path = self._path(path)
+        await self._master.start_sync(path, options.for_change(self._defaults_at(path)))
+
+    async def stop_sync(self, path: StrPath) -> None:
+        """Stop keeping a path in sync that was passed to `start_sync`."""
+        path = self._path(path)
+        await self._master.stop_sync(path, options.for_change(self._defaults_at(path)))
+
+    async def synced_paths(self) -> dict[str, str]:
+        """Return the paths of `start_sync`; the state of the first sync: Syncing, Initially_Synced, or not."""
+        return await self._master.synced_paths()
+
+    async def get_file_path(self, file_id: int) -> str:
+        """Return the path of a file or directory id."""
+        return await self._master.file_path(file_id)
+
+    async def workers(self) -> list[WorkerInfo]:
+        """Return the live workers, freshly fetched from the leader."""
+        return await self._context.workers(fresh=True)
+
+    # --- changing the namespace -------------------------------------------------------------------------------------
+
+    async def create_directory(
+        self,
+        path: StrPath,
+        *,
+        recursive: bool = False,
+        allow_exists: bool = False,
+        mode: int | None = None,
+        write_type: str | None = None,
+        ttl_ms: int | None = None,
+        ttl_action: str | None = None,
+    ) -> None:
+        """Create a directory, with `recursive` also its parents. If it exists: AlreadyExists unless `allow_exists`."""
+        path = self._new_path(path)
+        if allow_exists and path == paths.ROOT:
+            return  # masters refuse it all the same
+        wanted = options.create_directory(
+            self._defaults_at(path),
+            write_type=write_type,
+            mode=mode,
+            recursive=recursive,
+            allow_exists=allow_exists,
+            ttl_ms=ttl_ms,
+            ttl_action=ttl_action,
+        )
+        async with self._naming_files_on_the_way(path):
+            await self._master.create_directory(path, wanted)
+
+    async def delete(
+        self,
+        path: StrPath,
+        *,
+        recursive: bool = False,
+        alluxio_only: bool = False,
+        unchecked: bool | None = None,
+        delete_mount_point: bool = False,
+        sync_parent_next_time: bool | None = None,
+        file_id: int | None = None,
+    ) -> None:
+        """Delete a path. Without `recursive`, a directory that is not empty raises FailedPrecondition.
+
+        `alluxio_only` keeps the data in the under storage; `unchecked` deletes it without comparing metadata. With
+        `file_id`, another file that has taken the path raises FailedPrecondition.
+        """
+        path = self._path(path)
+        wanted = options.delete(
+            self._defaults_at(path),
+            recursive=recursive,
+            alluxio_only=alluxio_only,
+            unchecked=unchecked,
+            delete_mount_point=delete_mount_point,
+            sync_parent_next_time=sync_parent_next_time,
+            file_id=file_id,
+        )
+        await self._master.delete(path, wanted)
+
+    async def rename(self, source: StrPath, target: StrPath) -> None:
+        """Rename a file or directory. An existing target is refused, even if it is a directory."""
+        target = self._new_path(target)
+        async with self._naming_files_on_the_way(target):
+            await self._master.rename(self._path(source), target, options.rename(self._defaults_at(target)))
+
+    async def set_attribute(
+        self,
+        path: StrPath,
+        *,
+        mode: int | None = None,
+        owner: str | None = None,
+        group: str | None = None,
+        pinned: bool | None = None,
+        pinned_media: Sequence[str] = (),
+        ttl_ms: int | None = None,
+        ttl_action: str | None = None,
+        replication_min: int | None = None,
+        replication_max: int | None = None,
+        recursive: bool = False,
+    ) -> None:
+        """Change attributes; None leaves one unchanged. Pins and replication always apply to the whole subtree."""
+        path = self._path(path)
+        wanted = options.set_attribute(
+            self._defaults_at(path),
+            mode=mode,
+            owner=owner,
+            group=group,
+            pinned=pinned,
+            pinned_media=pinned_media,
+            ttl_ms=ttl_ms,
+            ttl_action=ttl_action,
+            replication_min=replication_min,
+            replication_max=replication_max,
+            recursive=recursive,
+        )
+        await self._master.set_attribute(path, wanted)
+
+    async def set_acl(
+        self, path: StrPath, action: str, entries: Sequence[AclEntry | str] = (), *, recursive: bool = False
+    ) -> None:
+        """Change access control lists.
+
+        action:   REPLACE, MODIFY, REMOVE (each with entries), REMOVE_ALL, REMOVE_DEFAULT.
+        entries:  such as `user:alice:rwx` or `default:group::r-x`; REMOVE takes them without bits.
+        """
+        path = self._path(path)
+        word = one_of(action, pb.SetAclAction.keys(), "ACL action")
+        parsed = [
+            entry if isinstance(entry, AclEntry) else acl_text.parse_entry(entry, with_bits=word != "REMOVE")
+            for entry in entries
+        ]
+        wanted = pb.SetAclPOptions(recursive=recursive, commonOptions=options.for_change(self._defaults_at(path)))
+        messages = [acl_text.message(entry) for entry in parsed]
+        await self._master.set_acl(path, pb.SetAclAction.Value(word), messages, wanted)
+
+    async def free(self, path: StrPath, *, recursive: bool = False, forced: bool = False) -> None:
+        """Drop cached copies of persisted files; `forced` unpins first."""
+        path = self._path(path)
+        await self._master.free(path, options.free(self._defaults_at(path), recursive=recursive, forced=forced))
+
+    async def persist(self, path: StrPath, *, wait_s: float | None = None, delay_ms: int | None = None) -> None:
+        """Ask the master to write a file to the under storage; with `wait_s`, wait until that is done.
+
+        Raises:   DeadlineExceeded: not persisted within `wait_s`; the master keeps trying.
+        """
+        plain = self._path(path)
+        wanted = options.schedule_persistence(self._defaults_at(plain), wait_ms=delay_ms)
+        await self._master.schedule_persistence(plain, wanted)
+        if wait_s is None:
+            return
+        try:
+            async with asyncio.timeout(wait_s):
+                await self._until_persisted(plain, wait_s)
+        except AlluxioError:
+            raise
+        except TimeoutError:
+            why = await self._master.persist_failure(plain)
+            because = f" The last attempt failed: {why}" if why else ""
+            raise DeadlineExceeded(
+                f"{plain} was not persisted within {wait_s:g} s; the master keeps trying.{because}"
+            ) from None
+
+    async def _until_persisted(self, path: str, wait_s: float) -> None:
+        """Poll until a file is persisted; if that takes long, log the reason."""
+        now_s = asyncio.get_running_loop().time
+        ends_s, asks_s, reported = now_s() + wait_s, now_s() + PERSIST_REPORT_AFTER_S, ""
+        while not (await self.get_status(path)).is_persisted:
+            await asyncio.sleep(PERSIST_POLL_S)
+            if now_s() >= asks_s:
+                asks_s = now_s() + PERSIST_REPORT_AFTER_S
+                why = await self._master.persist_failure(path)
+                if why not in ("", reported):
+                    left_s = ends_s - now_s()
+                    log.warning("%s is not persisted yet, waiting for up to %.0f s more: %s", path, left_s, why)
+                    reported = why
+
+    # --- mounts -----------------------------------------------------------------------------------------------------
+
+    async def mount(
+        self,
+        path: StrPath,
+        ufs_uri: str,
+        *,
+        read_only: bool = False,
+        shared: bool = False,
+        properties: Mapping[str, str] | None = None,
+        remount: bool = False,
+    ) -> None:
+        """Mount a folder of an under storage at a path that does not exist yet."""
+        path = self._new_path(path)
+        wanted = options.mount(
+            self._defaults_at(path), read_only=read_only, shared=shared, properties=properties, remount=remount
+        )
+        await self._master.mount(path, ufs_uri, wanted)
+
+    async def unmount(self, path: StrPath) -> None:
+        """Remove a mount point; the data in the under storage stays."""
+        path = self._path(path)
+        wanted = pb.UnmountPOptions(commonOptions=options.for_change(self._defaults_at(path)))
+        await self._master.unmount(path, wanted)
+
+    async def update_mount(
+        self,
+        path: StrPath,
+        *,
+        read_only: bool = False,
+        shared: bool = False,
+        properties: Mapping[str, str] | None = None,
+    ) -> None:
+        """Replace the options of a mount point; it keeps its under storage and gets a new mount id."""
+        path = self._path(path)
+        wanted = options.mount(self._defaults_at(path), read_only=read_only, shared=shared, properties=properties)
+        await self._master.update_mount(path, wanted)
+
+    async def mount_table(self, *, check_ufs: bool = True) -> dict[str, MountPoint]:
+        """Return all mount points by path, the root's included."""
+        return await self._master.mount_table(check_ufs)
+
+    async def reverse_resolve(self, ufs_uri: str) -> str:
+        """Return the path under which an under storage's URI is mounted."""
+        return await self._master.reverse_resolve(ufs_uri)
+
+    # --- files ------------------------------------------------------------------------------------------------------
+
+    async def open_file(
+        self,
+        path: StrPath,
+        *,
+        read_type: str | None = None,
+        status: FileInfo | None = None,
+        began_s: float | None = None,
+    ) -> AsyncFileReader:
+        """Open a file for reading.
+
+        read_type:  CACHE (default), CACHE_PROMOTE, NO_CACHE: whether workers cache what they fetch.
+        began_s:    when the caller's own call began, from `quick.long_call`.
+        Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.
+        """
+        from pyalluxio.client.file_reader import AsyncFileReader, check_readable
+
+        path = self._path_to_read(path)
+        kind = self._defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
+        if status is None:
+            found = self.quick.open(path, kind, began_s)
+            if found is not None:
+                return found
+            settings = self._context.settings_at(path)
+            wanted = options.get_status(
+                settings.defaults, for_reading=True, update_timestamps=settings.update_access_time
+            )
+            was_listed, asked = self.quick.was_listed(path), self.quick.asks_for(path)
+            async with self._naming_files_on_the_way(path):
+                status = await self._master.get_status(path, wanted)
+            if was_listed:  # or the next open would return an older version than this one
+                self.quick.learn(status, asked)
+            self.quick.opened(path, began_s)
+        check_readable(status)
+        return AsyncFileReader(self._context, status, kind)
+
+    async def create_file(
+        self,
+        path: StrPath,
+        *,
+        write_type: str | None = None,
+        block_size_bytes: int | None = None,
+        mode: int | None = None,
+        recursive: bool = False,
+        overwrite: bool = False,
+        ttl_ms: int | None = None,
+        ttl_action: str | None = None,
+        replication_durable: int | None = None,
+        replication_min: int | None = None,
+        replication_max: int | None = None,
+        persistence_wait_ms: int | None = None,
+        xattr: Mapping[str, bytes] | None = None,
+        policy: Policy | None = None,
+        avoid: Collection[WorkerAddress] = (),
+        hidden: bool = False,
+    ) -> AsyncFileWriter:
+        """Create a file and return its writer; the file is complete when the writer is closed.
+
+        write_type:  MUST_CACHE, CACHE_THROUGH, THROUGH, ASYNC_THROUGH (default), TRY_CACHE.
+        policy:      chooses the worker for each block, instead of the configured policy.
+        avoid:       workers that must not store any of it.
+        overwrite:   an existing file stays readable until the new one is complete.
+        hidden:      the path does not exist until the file is complete. Official masters do not support this.
+        Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
+        """
+        from pyalluxio.client.file_writer import AsyncFileWriter
+        from pyalluxio.client.new_file import NewFile
+
+        path = self._new_path(path)
+        defaults = self._defaults_at(path)
+        kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
+        if kind not in WRITE_TYPES:
+            raise InvalidArgument(f"Write type {kind} writes nothing; choose one of {', '.join(WRITE_TYPES)}.")
+        wanted = options.create_file(
+            defaults,
+            write_type=kind,
+            block_size_bytes=block_size_bytes,
+            mode=mode,
+            recursive=recursive,
+            overwrite=overwrite,
+            ttl_ms=ttl_ms,
+            ttl_action=ttl_action,
+            replication_durable=replication_durable,
+            replication_min=replication_min,
+            replication_max=replication_max,
+            xattr=xattr,
+            hidden=hidden,
+        )
+        async with self._naming_files_on_the_way(path):
+            try:
+                file = await NewFile.create(self._context, path, wanted)
+            except AlreadyExists as error:
+                if overwrite and (await self.get_status(path)).is_directory:
+                    raise DirectoryExists(str(error)) from None
+                raise
+        durable = wanted.replicationDurable if kind == "ASYNC_THROUGH" else 1
+        writer = AsyncFileWriter(
+            self._context,
+            file,
+            kind,
+            replication=max(durable, wanted.replicationMin),
+            persistence_wait_ms=defaults.persistence_wait_ms if persistence_wait_ms is None else persistence_wait_ms,
+            policy=policy,
+            avoid=avoid,
+        )
+        if kind in ("THROUGH", "CACHE_THROUGH"):
+            try:
+                await writer.open_ufs()
+            except BaseException:  # also when the caller is cancelled
+                await self._context.to_its_end(writer.cancel())
+                if not file.knows_ids:  # official masters keep what a writer gives up, but nothing was written yet
+                    await self._context.to_its_end(file.remove(self._context))
+                raise
+        return writer
+
+    async def read_bytes(self, path: StrPath, *, read_type: str | None = None) -> bytes:
+        """Return a whole file."""
+        async with await self.open_file(path, read_type=read_type) as file:
+            return await file.read()
+
+    async def write_bytes(self, path: StrPath, data: Any, **wanted: Any) -> None:
+        """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
+        from pyalluxio.client.whole_file import write_whole
+
+        async def fill(writer: AsyncFileWriter) -> None:
+            writer.expect(len(view))
+            await writer.write(view)
+
+        view = memoryview(data).cast("B")
+        await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)
