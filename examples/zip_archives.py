@@ -1,4 +1,4 @@
-"""zipfile: one member of an archive is read without the others. tarfile and gzip work in the same way."""
+"""zipfile: one member of an archive is read without the rest. tarfile and gzip work in the same way."""
 
 import zipfile
 

@@ -116,7 +116,7 @@ class BlockFolders:
         await asyncio.gather(*(self._report_to(address, ids) for address, ids in unreported.items() if ids))
 
     async def _report_to(self, address: WorkerAddress, block_ids: set[int]) -> None:
-        """Tell a worker which of its blocks were read. If it does not answer, the next block is opened by asking."""
+        """Report to a worker which blocks were read. If it does not answer, the next block is opened by asking."""
         try:
             async with asyncio.timeout(REPORT_TIMEOUT_S):
                 stream = await self._channel(address).stream(method(WORKER, "OpenLocalBlock"))

@@ -1,7 +1,7 @@
 """Copying files between this machine and a cluster, and inside a cluster.
 
 `copy_plan` lists the files, this module copies them, several at a time. A failed copy leaves no partial file behind,
-and does not stop the others. A local file gets its final name only when it is complete.
+and does not stop the rest. A local file gets its final name only when it is complete.
 """
 
 from __future__ import annotations

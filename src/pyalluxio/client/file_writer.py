@@ -151,7 +151,7 @@ class AsyncFileWriter:
         return frozenset(self._failed)
 
     async def has_other_workers(self) -> bool:
-        """Tell whether there is a live worker that has not failed."""
+        """Return whether there is a live worker that has not failed."""
         return any(worker.address not in self._failed for worker in await self._context.workers(fresh=True))
 
     # --- the file interface -----------------------------------------------------------------------------------------

@@ -236,9 +236,9 @@ def _no_leader(addresses: Sequence[str], answers: dict[str, AlluxioError]) -> Al
     def answer_of(address: str) -> str:
         return _brief(answers[address]) if address in answers else "no answer yet"
 
-    nobody = all(is_unreachable(error) for error in answers.values())
+    is_silent = all(is_unreachable(error) for error in answers.values())
     text = "; ".join(f"{address}: {answer_of(address)}" for address in dict.fromkeys((*addresses, *answers)))
-    return NoLeader(f"Cannot find the leading master. Asked {text}", nobody)
+    return NoLeader(f"Cannot find the leading master. Asked {text}", is_silent)
 
 
 def _brief(error: AlluxioError) -> str:

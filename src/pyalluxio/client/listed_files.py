@@ -2,7 +2,7 @@
 
 Rule 1: a status is used for a few seconds, and not after this process has changed anything in the namespace.
 Rule 2: the master checks more for an open than for a listing: whether the user may read the file, and pass through its
-        directories. So only files that everybody may read are opened from here, and only after the master has let this
+        directories. So only files that all users may read are opened from here, and only after the master has let this
         client open one in the same directory.
 Rule 3: the master records when files are read, to the day. A file whose time is older is opened by asking.
 Rule 4: only cached files of one block: a client that has opened the block has the whole file, in one version.

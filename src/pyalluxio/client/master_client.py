@@ -97,7 +97,7 @@ class MasterClient:
         self.outage = outage or Outage(clock)
         self._chance = chance or random.Random()
         self._lease: _Lease | None = None
-        # Of earlier leaders: those with calls under way, and the tasks that close the others.
+        # Of earlier leaders: those with calls under way, and the tasks that close the idle ones.
         self._retired: set[_Lease] = set()
         self._closing: set[asyncio.Task[None]] = set()
         self._is_closed = False

@@ -125,7 +125,7 @@ class QuorumAdministration:
     async def _ask_unlisted(
         self, address: str, journal: str, view: QuorumView, ask: Callable[[str], Awaitable[None]]
     ) -> None:
-        """Ask the leader whose journal is at `journal`. Whoever else answers there belongs to another cluster."""
+        """Ask the leader whose journal is at `journal`. Any other master there belongs to another cluster."""
         if address not in self._channels:
             for other in [each for each in self._channels if each not in self.addresses]:
                 await self._channels.pop(other).close()
@@ -234,8 +234,8 @@ class _Leader:
 
 def no_leader(view: QuorumView) -> NoLeader:
     """Return the error that says why there is no leader."""
-    nobody = not view.answers and all(is_unreachable(error) for error in view.errors.values())
-    return NoLeader(why_no_leader(view), nobody)
+    is_silent = not view.answers and all(is_unreachable(error) for error in view.errors.values())
+    return NoLeader(why_no_leader(view), is_silent)
 
 
 def is_member(row: Any) -> bool:

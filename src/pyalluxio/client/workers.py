@@ -112,13 +112,13 @@ class WorkerAdministration:
         *,
         clients_ask_every_s: float,
         timeout_s: float,
-        tell: Callable[[KnownWorker], None] = lambda worker: None,
+        report: Callable[[KnownWorker], None] = lambda worker: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> list[KnownWorker]:
         """Wait until workers out of service may be stopped; return those that may not after `timeout_s`, or are silent.
 
         clients_ask_every_s  so long after their removal, clients may still send new blocks there
-        tell                 is called with a worker whenever the reason why it has to wait has changed
+        report               is called with a worker whenever the reason why it has to wait has changed
         """
         began_s = clock()
         waiting = {worker.name: worker for worker in leaving}
@@ -132,7 +132,7 @@ class WorkerAdministration:
                 if worker.active_streams is None:
                     worker = await _with_streams(worker)
                 if (worker.only_there, worker.active_streams) != (before.only_there, before.active_streams):
-                    tell(worker)
+                    report(worker)
                 waiting[name] = worker
                 is_idle = worker.only_there == 0 and not worker.active_streams
                 quiet[name] = quiet[name] + 1 if is_idle else 0

@@ -1,7 +1,7 @@
 """Every metric of masters and workers: its kind, which processes report it, and its meaning.
 
 The reference page and the help texts in Prometheus come from this table. Names with a dot are those of Alluxio 2.9,
-where Prometheus sees an underscore; the others are new, have labels, and follow Prometheus' conventions. `<…>` is a
+where Prometheus sees an underscore; the rest are new, have labels, and follow Prometheus' conventions. `<…>` is a
 variable part.
 """
 

@@ -352,7 +352,7 @@ class LocalCluster:
         content = {
             "version": FORMAT_VERSION,
             "members": [_without_job_port(member) for member in self.members],
-            # Apart from the others: the previous version starts this cluster, too, and refuses ports that it lacks.
+            # Stored separately: the previous version starts this cluster, too, and refuses ports that it lacks.
             "job_ports": {master.name: master.ports[JOB] for master in self.masters if JOB in master.ports},
             "overrides": self.overrides if overrides is None else dict(overrides),
             "formatted": self.formatted,

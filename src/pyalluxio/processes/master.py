@@ -86,7 +86,7 @@ STOP_GRACE_S = 2.0
 # How long a leader that stops waits for another one to take over; in a healthy quorum this takes about 20 ms.
 HAND_OVER_S = 2.0
 # A standby reports that it is ready when it knows the leader, or after this time: an incomplete quorum is not a failure
-# of this process, and its starter may be about to start the others. A standby without a formatted journal waits for a
+# of this process, and its starter may be about to start its peers. A standby without a formatted journal waits for a
 # leader: without one it exits, and its starter has to get the reason.
 ANNOUNCE_AFTER_S = 3.0
 # For a live member that is catching up, the leader keeps up to this many times the log between two snapshots.
@@ -166,7 +166,7 @@ class MasterProcess:
         return 0
 
     def _transport(self) -> Transport | None:
-        """Return the transport of the journal between this member and the others; None for a single master."""
+        """Return the transport of the journal between this member and its peers; None for a single master."""
         if self._ratis is None:
             return None
         conf, own = self._conf, self._own_journal_address

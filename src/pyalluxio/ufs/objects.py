@@ -96,7 +96,7 @@ class Objects(ABC):
         """Delete up to a thousand objects; missing ones are ignored."""
 
     async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
-        """Delete up to a thousand objects that are still these versions; return the current versions of the others.
+        """Delete up to a thousand objects that are still these versions; return the current versions of the rest.
 
         Amazon S3 and Azure delete on the condition that an object is the given version. Other services do not support
         this condition: objects are compared right before they are deleted, and a version that another program stores

@@ -201,7 +201,7 @@ class S3Objects(ObstoreObjects):
         return changed
 
     async def _delete_versions(self, objects: Sequence[Stored]) -> list[Stored]:
-        """Delete the objects that are still these versions, in one request; return the others."""
+        """Delete the objects that are still these versions, in one request; return the rest."""
         names = {one.key: one for one in objects if one.content_hash and not _NOT_IN_XML.search(one.key)}
         others = [one for one in objects if one.key not in names]
         if not names:

@@ -26,7 +26,7 @@ PathAction = Callable[[OwnCalls, str, Call], Awaitable[str]]
 
 
 async def free(calls: OwnCalls, path: str, call: Call) -> str:
-    """Drop the cached copies of all files at or below a path. Returns a message, as the others do."""
+    """Drop the cached copies of all files at or below a path. Returns a message, like every action."""
     options = pb.FreePOptions(recursive=True)
     await calls.unary(method(SERVICE, "Free"), pb.FreePRequest(path=path, options=options), call)
     return f"“{path}” was freed: workers drop their copies, and the data stays in the under storage."

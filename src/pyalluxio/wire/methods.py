@@ -1,7 +1,7 @@
 """Every RPC of every service, looked up by name and imported on request.
 
 A service's messages live in one generated module, and importing one costs milliseconds; a command such as `fs ls` must
-not import the others.
+not import the rest.
 """
 
 from __future__ import annotations

@@ -249,7 +249,7 @@ def _check(request: Any) -> None:
     if request.offset < 0 or request.length <= 0 or request.open_ufs_block_options.offset_in_file < 0:
         raise InvalidArgument(
             f"ReadBlock requests block {request.block_id}, offset {request.offset}, length {request.length}; "
-            f"{request.open_ufs_block_options.offset_in_file} in the file; the length must be above 0, the others not "
+            f"{request.open_ufs_block_options.offset_in_file} in the file; the length must be above 0, and offsets not "
             "negative."
         )
 

@@ -40,7 +40,7 @@ async def waited(master: Master, *, timeout_s: float = 100, asks_every_s: float 
         await administration.workers(),
         clients_ask_every_s=asks_every_s,
         timeout_s=timeout_s,
-        tell=lambda one: told.append(one.only_there or 0),
+        report=lambda one: told.append(one.only_there or 0),
         clock=lambda: master.now_s,
     )
     return [one.name for one in left], told

@@ -11,7 +11,7 @@ from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity
-from pyalluxio.worker.store.block_store import CommittedBlock
+from pyalluxio.worker.store import CommittedBlock
 from tests.unit.master.block_master_fakes import first_message, stream_of
 from tests.unit.master.master_harness import OWNER, Disk, Harness
 from tests.unit.worker.harness import WorkerUnderTest, running_worker

@@ -39,7 +39,7 @@ class Target(click.Choice[str]):
         if name in MISSING:
             raise Unimplemented(f"There is {MISSING[name]}.")
         if name in NOT_NEEDED and ctx is not None:
-            # Scripts of 2.9 start and stop it along with the others.
+            # Scripts of 2.9 start and stop it along with masters and workers.
             click.echo(f"Nothing to do for {value}: {NOT_NEEDED[name]}.", err=True)
             ctx.exit(0)
         return str(super().convert(value, param, ctx))

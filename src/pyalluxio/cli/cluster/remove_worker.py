@@ -73,7 +73,7 @@ async def _remove(invocation: Invocation, names: Sequence[str], timeout_s: float
             workers,
             clients_ask_every_s=interval_s,
             timeout_s=timeout_s,
-            tell=lambda one: click.echo(what_keeps(one), err=True),
+            report=lambda one: click.echo(what_keeps(one), err=True),
         )
     finally:
         await client.close()

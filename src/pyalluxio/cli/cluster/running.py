@@ -118,7 +118,7 @@ def _names(each: Running) -> set[str]:
 async def ask_each(
     conf: Configuration, processes: Sequence[Running], question: Callable[[Running, Channel], Awaitable[Any]]
 ) -> Answers:
-    """Ask several at a time; the failure of one does not affect the others."""
+    """Ask several at a time; the failure of one does not affect the rest."""
     from pyalluxio.client.connection import channel_options
     from pyalluxio.wire.channel import Channel
 

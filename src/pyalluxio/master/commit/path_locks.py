@@ -201,7 +201,7 @@ class PathLocks:
         found: set[PathLock] = set()
         for path in lock.paths:
             alone = self._waiting[False]
-            # Of those that want one path alone, the first holds up the others.
+            # Of those that want one path alone, the first holds up the rest.
             found.update(next(iter(group)) for group in alone.covering(path))
             found.update(*alone.below(path))
             if not lock.is_shared:

@@ -631,7 +631,7 @@ def _length(failure: Failure) -> int:
 
 
 def _split(failures: list[Failure], room: int) -> tuple[list[Failure], list[Failure]]:
-    """Return the failures that fit, at least one, and the others."""
+    """Return the failures that fit, at least one, and the rest."""
     for position, failure in enumerate(failures):
         room -= _length(failure)
         if room < 0 and position:

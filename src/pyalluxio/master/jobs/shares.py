@@ -1,4 +1,4 @@
-"""Whose turn it is: whoever was served least, without credit for the time in which they wanted nothing.
+"""Whose turn it is: the participant that was served least, without credit for the time in which it was idle.
 
 Source: start-time fair queueing, Goyal, Vin and Cheng 1996.
 """
@@ -17,7 +17,7 @@ class Shares:
         return len(self._served)
 
     def join(self, name: str) -> None:
-        """Add a participant, which begins where the others are; does nothing if it takes part already."""
+        """Add a participant, which begins level with the rest; does nothing if it takes part already."""
         self._served.setdefault(name, self._now)
 
     def leave(self, name: str) -> None:

@@ -305,7 +305,7 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     """Delete the path, in chunks of children before their parents.
 
     Raises:  AccessDenied; FileDoesNotExist; InvalidPath: the root; DirectoryNotEmpty: not recursive;
-             FailedPrecondition: some paths could not be deleted, the others are.
+             FailedPrecondition: some paths could not be deleted; the rest were.
     """
     if context.is_done(request.operation_id):
         return

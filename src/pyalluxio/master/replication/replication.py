@@ -401,7 +401,7 @@ class Replication:
         except NotLeader:
             return
         except Exception:
-            # Another look begins again; the others must not suffer from one block.
+            # The next check tries again; one block must not hold up the rest.
             log.exception("The copies of block %d of file %d could not be changed.", position, file_id)
 
     def _failed(self, case: _Case, error: AlluxioError) -> None:
@@ -449,7 +449,7 @@ class Replication:
                 await self._remove(case, step, position)
 
     async def _remove(self, case: _Case, step: RemoveFrom, position: int) -> None:
-        """Remove a copy, if the others are certainly there, and this master certainly leads."""
+        """Remove a copy, if the remaining copies certainly exist, and this master certainly leads."""
         block, target = case.block, self._address(step.target)
         if not case.wanted.is_stored:
             for other in step.others:

@@ -92,7 +92,7 @@ def file_block_message(block: BlockStatus) -> Any:
 
 
 def acl_message(acl: Acl, *, is_default: bool) -> Any:
-    """Return the `PAcl` message of an ACL: base entries as mode, the others as entries.
+    """Return the `PAcl` message of an ACL: base entries as mode, the rest as entries.
 
     Only the message marks a default ACL; its entries never do, as in 2.9.
     """

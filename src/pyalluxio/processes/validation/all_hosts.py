@@ -73,7 +73,7 @@ def examine(
 
 
 def _reached(there: ManyHosts, reports: Sequence[HostReport]) -> list[HostReport]:
-    """Return the reports of the hosts that have this program in this version; the others get a finding."""
+    """Return the reports of the hosts that have this program in this version; other hosts get a finding."""
     jobs = [there.alluxio(report.host, "info", "version", name="version") for report in reports]
     present = []
     for report, result in zip(reports, there.run(jobs, FIRST_TIMEOUT_S), strict=True):

@@ -102,7 +102,7 @@ async def _look(conf: Configuration, root: str, mark: str, is_alone: bool) -> st
         if mark and not await _is_seen(ufs, join_uri(uri, mark)):
             return (
                 f"{root} ({KEY}) is not the same storage as on the other hosts: files written by one host would be "
-                "missing on the others. Mount shared storage there on every host, or set the property to a shared "
+                "missing on other hosts. Mount shared storage there on every host, or set the property to a shared "
                 "URI."
             )
         return ""

@@ -125,7 +125,7 @@ class _Examination:
                 causes.setdefault(result.problem.replace(result.job.host.name, "HOST"), []).append(result)
         for same in causes.values():
             where = ", ".join(result.job.host.name for result in same)
-            each = "" if len(same) == 1 else " The same applies to the others."
+            each = "" if len(same) == 1 else " The same applies to each of them."
             yield f"This master cannot reach {where} by ssh: {same[0].problem}{each}"
 
     def _job_port(self) -> str:

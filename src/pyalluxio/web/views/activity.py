@@ -22,7 +22,7 @@ class Line(Struct, frozen=True):
 
 
 class Chart(Struct, frozen=True):
-    """`unit` tells the script how to format values, as `_UNITS` does here; `summary` is for screen readers."""
+    """`unit` selects how the script formats values, as `_UNITS` does here; `summary` is for screen readers."""
 
     title: str
     unit: str
