@@ -11,11 +11,10 @@ import pytest
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.journal.entries import LOST, FeatureLevelEntry, JobEntry, JobProgressEntry, JobState, UpdateInodeEntry
 from pyalluxio.master.jobs import jobs as jobs_module
-from pyalluxio.master.jobs import sync_run, walk
+from pyalluxio.master.jobs import persist_run, sync_run, walk
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.job_numbers import id_of, next_number, number_of
 from pyalluxio.master.jobs.task_queue import Failure, Refusal
-from pyalluxio.master.ops import schedule_persist
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -405,9 +404,7 @@ async def test_a_lost_file_cannot_be_persisted() -> None:
         number = await cluster.master.jobs.submit_job(OWNER, JobRequest(kind=JobKind.PERSIST, path="/"))
         info = await cluster.master.jobs.job_ended(OWNER, number, timeout_s=30)
         assert info.state == JobState.FAILED
-        assert [(each.path, each.reason) for each in info.failures] == [("/f", schedule_persist.WHY_LOST)]
-        with pytest.raises(NotFound, match="only copy was lost"):
-            await files.write(OWNER, lambda context: schedule_persist.run(context, "/f"))
+        assert [(each.path, each.reason) for each in info.failures] == [("/f", persist_run.WHY_LOST)]
 
 
 async def test_files_are_persisted_and_followed() -> None:

@@ -27,6 +27,7 @@ FOLLOWED_MAX = 1_000
 LOOK_INTERVAL_S = 0.5
 # Of one step of the event loop.
 LOOKED_AT_ONCE = 100
+WHY_LOST = "its only copy was lost with a worker. Start that worker, or write the file again"
 
 
 class PersistKind:
@@ -97,7 +98,7 @@ class PersistRun(OwnRun):
         def queue(context: OpContext) -> None:
             for file_id, path in ready.items():
                 inode = context.tx.get(INODES, file_id)
-                if inode is None or schedule_persist.is_beyond_recovery(context, inode):
+                if inode is None or _is_beyond_recovery(context, inode):
                     continue
                 if inode.persistence_state not in (PERSISTED, TO_BE_PERSISTED):
                     schedule_persist.queue(context, inode, path, 0)
@@ -137,9 +138,14 @@ class PersistRun(OwnRun):
         elif inode.persistence_state == PERSISTED:
             self.done(path, inode.length_bytes)
         elif inode.persistence_state == LOST:
-            self.failed(path, schedule_persist.WHY_LOST)
+            self.failed(path, WHY_LOST)
         else:
             self.failed(path, "it could not be persisted in time, or its path is excluded from persisting")
+
+
+def _is_beyond_recovery(context: OpContext, inode: Inode) -> bool:
+    """Return whether a file was lost with a worker, and no worker has brought its blocks back."""
+    return inode.persistence_state == LOST and not all(map(context.locations, inode.block_ids))
 
 
 def _length_to_store(inode: Inode) -> int | None:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
-from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED, OperationId, UpdateInodeEntry
+from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, OperationId, UpdateInodeEntry
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, UfsResults, UfsStep
 from pyalluxio.master.state.effects import PersistFile
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
-
-WHY_LOST = "its only copy was lost with a worker. Start that worker, or write the file again"
 
 
 def plan(context: ReadContext, path: str, operation_id: OperationId | None = None) -> tuple[UfsStep, ...]:
@@ -37,7 +35,7 @@ def run(
     A file that the under storage has is not changed, nor is one whose path contains a text of the blacklist. A
     persisted file that disappeared there is written again if the workers have all of it.
 
-    Raises:  FileDoesNotExist: missing, a directory, or a file that no longer exists anywhere; InvalidPath:
+    Raises:  FileDoesNotExist: missing, a directory, or a persisted file that no longer exists anywhere; InvalidPath:
              not complete, or below a file; StalePlan.
     Source:  FileSystemMaster.scheduleAsyncPersistence; differs: 2.9 queues a persisted file, too. Until that is written
              again, no worker reads it from the under storage, and a rename or deletion does not include it there.
@@ -45,8 +43,6 @@ def run(
     if context.is_done(operation_id):
         return
     inode = _file(context, path)
-    if is_beyond_recovery(context, inode):
-        raise FileDoesNotExist(f'File "{path}" cannot be persisted: {WHY_LOST}.')
     if inode.persistence_state != PERSISTED:
         queue(context, inode, path, wait_ms)
     elif not results.at(path).fingerprint:
@@ -56,11 +52,6 @@ def run(
             )
         queue(context, inode, path, wait_ms)
     context.remember(operation_id, inode.id)
-
-
-def is_beyond_recovery(context: ReadContext, inode: Inode) -> bool:
-    """Return whether a file was lost with a worker, and no worker has brought its blocks back."""
-    return inode.persistence_state == LOST and not all(map(context.locations, inode.block_ids))
 
 
 def _file(context: ReadContext, path: str) -> Inode:
