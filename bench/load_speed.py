@@ -1,6 +1,6 @@
 """How much of its connections' speed a load uses, when each connection to the bucket has a limit.
 
-    python bench/load_speed.py [--workers 3] [--rate 50] [--tasks 2] [--file 64] [--seconds 20]
+    python bench/load_speed.py [--workers 3] [--rate 50] [--tasks 2] [--file 64] [--mb 3000] [--cache 4GB]
 
 Starts a bucket whose connections have a limited speed, a master, and workers, each of which loads `--tasks` blocks at a
 time, and loads large files. The limit is what that many connections can deliver. Prints the speed, the limit, and the
@@ -42,6 +42,7 @@ def main() -> None:
     parser.add_argument("--tasks", type=int, default=0, help="blocks that a worker loads at the same time; 0: default")
     parser.add_argument("--file", type=float, default=64, help="MB of each file, which is one block")
     parser.add_argument("--mb", type=float, default=3000, help="MB of all files")
+    parser.add_argument("--cache", default="4GB", help="of each worker; a small one is filled again and again")
     arguments = parser.parse_args()
     count = round(arguments.mb / arguments.file)
     folder = Folder("large", count, round(arguments.file * 1_000_000))
@@ -53,7 +54,7 @@ def main() -> None:
         root = "alluxio.master.mount.table.root"
         master = {f"{root}.ufs": bucket.address} | {f"{root}.option.{key}": one for key, one in bucket.options.items()}
         tasks = {"alluxio.worker.network.async.cache.manager.threads.max": str(arguments.tasks)}
-        worker = {"alluxio.worker.ramdisk.size": "4GB", **(tasks if arguments.tasks else {})}
+        worker = {"alluxio.worker.ramdisk.size": arguments.cache, **(tasks if arguments.tasks else {})}
         with cluster.running(Path(home), workers=arguments.workers, master=master, worker=worker) as running:
             assert running.alluxio("fs", "ls", "-R", "/large").returncode == 0
             pids = {"bucket": bucket.pid, **{each.home.name: each.pid for each in running.processes}}

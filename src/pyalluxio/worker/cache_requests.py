@@ -44,7 +44,8 @@ from pyalluxio.worker.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
 
-PIECE_BYTES = 8 << 20
+# Larger pieces are copied once more, into fresh memory, and the connection is idle while they are written.
+PIECE_BYTES = 1 << 20
 CHUNK_BYTES = 1 << 20
 WAIT_FOR_OTHER_S = 30.0
 REMOTE_READ_TIMEOUT_S = 180.0
