@@ -32,7 +32,8 @@ class JournalOptions(Struct, frozen=True):
     apply_window_bytes       committed entries that were delivered to the state machine and are not applied yet
     retain_bytes             the size of the log that is kept although the state no longer needs it
     free_space_min_bytes     with less free space, no new entries are proposed
-    cache_bytes              newest entries kept in memory, so that recent entries are not read from disk
+    cache_bytes              newest entries kept in memory, so that recent entries are not read from disk; as
+                             objects, small ones take three times their size
     fsync                    False trades durability for speed (`…unsafe.flush.enabled`)
     election_timeout_min_ms, election_timeout_max_ms  as in Raft; a quorum of one does not wait
     heartbeat_ms             the interval of a leader's heartbeats
@@ -52,7 +53,7 @@ class JournalOptions(Struct, frozen=True):
     apply_window_bytes: int = 32 * MB
     retain_bytes: int = 64 * MB
     free_space_min_bytes: int = 64 * MB
-    cache_bytes: int = 16 * MB
+    cache_bytes: int = 2 * MB
     fsync: bool = True
     election_timeout_min_ms: int = 1000
     election_timeout_max_ms: int = 2000

@@ -10,11 +10,13 @@ import asyncio
 import base64
 import functools
 import hashlib
+import json
 import logging
 import threading
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -146,11 +148,29 @@ def _address_of(client: Any, bucket: str) -> tuple[str, bool]:
 @functools.cache
 def _session() -> Any:
     """Return botocore's session, which is shared by all mounts, since it parses the description of S3."""
+    from botocore.loaders import JSONFileLoader
     from botocore.session import Session
+
+    class Loader(JSONFileLoader):  # type: ignore[misc]
+        """Reads the descriptions into 9 MB of memory instead of 15."""
+
+        def _load_file(self, full_path: str, open_method: Any) -> Any:
+            if not Path(full_path).is_file():
+                return None
+            with open_method(full_path, "rb") as file:
+                return json.load(file, object_hook=_without_documentation)
 
     # Its debug log contains whole requests, including tokens and signatures.
     logging.getLogger("botocore").setLevel(logging.INFO)
-    return Session()
+    session = Session()
+    session.get_component("data_loader").file_loader = Loader()
+    return session
+
+
+def _without_documentation(part: dict[str, Any]) -> dict[str, Any]:
+    if isinstance(part.get("documentation"), str):
+        part["documentation"] = ""
+    return part
 
 
 def _credentials(settings: S3Settings) -> Any:

@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 
 # A difference only counts with a new reply, so an old one does no harm.
 KNOWN_FOR_S = 60.0
-FILES_MAX = 10_000
+FILES_MAX = 2_000
 
 
 class KnownFile(Struct, frozen=True):

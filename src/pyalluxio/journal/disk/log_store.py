@@ -62,7 +62,7 @@ class LogStore:
         folder: Path,
         *,
         segment_size_max_bytes: int = 10 << 20,
-        cache_bytes: int = 16 << 20,
+        cache_bytes: int = 2 << 20,
         fsync: bool = True,
         on_damage: Callable[[errors.JournalCorrupt], None] | None = None,
     ) -> LogStore:

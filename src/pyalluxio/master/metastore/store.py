@@ -2,8 +2,8 @@
 
 Rule 1: a write transaction begins, runs and ends on one thread; LMDB binds it to that thread.
 Rule 2: a read transaction lives for one answer or one page, never across an `await`: an old reader makes the file grow.
-Rule 3: nothing is fsynced per commit. The Raft log is the truth; `store_marker` shows at start whether this copy of be
-        used.
+Rule 3: nothing is fsynced per commit. The Raft log is the truth; `store_marker` shows at start whether this copy may
+        be used.
 
 Inodes, the mount table and the counters are decoded once per transaction, changed as objects, and encoded at the
 commit, so a thousand creates in one directory write its record once. Committed inodes are also kept decoded for reads.
@@ -36,7 +36,7 @@ MAP_SIZE_BYTES = 1 << 40  # address space only: the file is sparse and grows wit
 READERS_MAX = 1024
 IN_USE_INTERVAL_S = 0.02
 COPY_PART_BYTES = 256 << 10
-CACHED_INODES_MAX = 50_000  # about 40 MB
+CACHED_INODES_MAX = 15_000  # about 12 MB
 
 _UNREAD: Any = object()
 _OBJECTS = frozenset(table.name for table in (INODES, MOUNTS, COUNTERS))  # written at the commit
