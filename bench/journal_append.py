@@ -19,7 +19,7 @@ from pathlib import Path
 
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.node import CommittedEntry, JournalNode, Role, RoleChange
-from pyalluxio.journal.transport.grpc_transport import GrpcTransport
+from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
 from pyalluxio.raft.messages import Peer
 
 HOST = "127.0.0.1"
@@ -40,7 +40,7 @@ def open_member(folder: Path, addresses: list[str], number: int) -> JournalNode:
     """Open a member of a fresh journal."""
     address = addresses[number]
     format_journal(folder)
-    transport = GrpcTransport(Peer.at(address), HOST, int(address.rpartition(":")[2])) if len(addresses) > 1 else None
+    transport = DirectTransport(Peer.at(address), HOST, int(address.rpartition(":")[2])) if len(addresses) > 1 else None
     return JournalNode.open(folder, self_address=address, peers=addresses, transport=transport)
 
 

@@ -50,6 +50,8 @@ TROUBLE_S = 4.0
 HEALED_WITHIN_S = 20.0
 EVENTS_KEPT = 4000
 LAG_MAX = 5
+# Runs with odd seeds from here on have direct links. In all others every message is on its own, as with gRPC.
+DIRECT_FROM = 1001
 OPTIONS = JournalOptions(
     election_timeout_min_ms=200,
     election_timeout_max_ms=400,
@@ -65,6 +67,7 @@ class Simulation:
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
+        self.has_direct_links = seed >= DIRECT_FROM and seed % 2 == 1
         self.loop = VirtualLoop()
         self.rng = self.chance("cluster")
         self.is_calm = False
@@ -146,14 +149,17 @@ class Simulation:
         self.trace(message.sender, describe(message))
         if isinstance(message, VoteReply) and message.granted and not message.is_pre_vote:
             self.chaos.granted(self.members[message.sender], message.to)
+        direct = self.members[message.sender].direct
+        if direct is not None and direct.takes(message):
+            return
         target = self.members.get(message.to)
         if target is not None:
             if target.is_alive:
-                self.network.send(message.sender, message.to, self._deliver, target, message)
+                self.network.send(message.sender, message.to, self.deliver, target, message)
             elif self.rng.random() < 0.3:
                 self.after(0.001, self._tell_unreachable, message.sender, message.to)
 
-    def _deliver(self, target: Member, message: Message) -> None:
+    def deliver(self, target: Member, message: Message) -> None:
         if target.is_alive and self.plots.admits(message):
             # Held back while the member is paused: the network keeps it in its buffers.
             target.later(0.0, target.receive, message)

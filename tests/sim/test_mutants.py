@@ -10,7 +10,7 @@ import os
 
 import pytest
 
-from tests.sim.mutants import MUTANTS, SEEDS_MAX, find
+from tests.sim.mutants import MUTANTS, find
 
 # A change of the product or of the simulator moves them. Then they only cost time; see `python -m tests.sim.mutants`.
 SHOWN_BY = {
@@ -43,7 +43,7 @@ SHOWN_BY = {
 def test_a_bug_is_found(name: str) -> None:
     """A simulator that never fails could be one that never looks."""
     first = () if "ALL_MUTANTS" in os.environ or name not in SHOWN_BY else (SHOWN_BY[name],)
-    assert find(name, (*first, *range(1, SEEDS_MAX + 1))) is not None, f"{name} is not found"
+    assert find(name, first) is not None, f"{name} is not found"
 
 
 def test_there_are_enough_bugs() -> None:

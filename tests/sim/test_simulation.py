@@ -16,9 +16,10 @@ from pathlib import Path
 import pytest
 
 from tests.scale import IS_FULL
+from tests.sim import direct_links
 from tests.sim.checker import CHECKS, HEALED, Violation
 from tests.sim.plots import PLOTS
-from tests.sim.simulation import Simulation
+from tests.sim.simulation import DIRECT_FROM, Simulation
 
 FIXED, FRESH = (200, 300) if IS_FULL else (45, 15)
 # From this many on each kind of trouble has to show up; in a short run nine of ten do.
@@ -101,6 +102,16 @@ def test_safety_always_and_liveness_after_healing() -> None:
         for what in CHECKS:
             assert runs[what] >= len(chosen) // 2, f"{what}: in {runs[what]} of {len(chosen)} runs"
         assert runs[HEALED] == len(chosen)
+
+
+def test_direct_links_meet_every_trouble() -> None:
+    """Half of the fresh seeds have direct links, too; these show that such runs test something."""
+    seen: Counter[str] = Counter()
+    for seed in range(DIRECT_FROM, DIRECT_FROM + 10, 2):
+        sim = Simulation(seed)
+        sim.run()
+        seen.update(sim.checker.seen)
+    assert [what for what in direct_links.TROUBLES if not seen[what]] == []
 
 
 def test_the_same_seed_gives_the_same_run() -> None:

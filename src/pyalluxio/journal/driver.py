@@ -588,7 +588,7 @@ class Driver:
         tokens = list(self._asked.values())
         if self._restore is not None:
             tokens.append(self._restore.future)
-        for stimulus in self._inbox.take(0.0):
+        for stimulus in self._inbox.take_queued():
             if isinstance(stimulus, Propose):
                 delivery.settled.append((stimulus.future, errors.Unavailable(text)))
                 delivery.settled_bytes += len(stimulus.data)

@@ -239,6 +239,7 @@ METRICS = (
     Metric("alluxio_master_is_serving", GAUGE, MASTER, "1 on the master that answers clients, 0 on others"),
     Metric("alluxio_master_has_leader", GAUGE, MASTER, "1 while this master knows a leader"),
     Metric("alluxio_journal_term", GAUGE, MASTER, "the term; it grows with every election"),
+    Metric("alluxio_journal_direct_links", GAUGE, MASTER, "other masters that it reaches on their direct port"),
     Metric("alluxio_journal_log_bytes", GAUGE, MASTER, "size of the journal's log on this master's disk"),
     Metric(
         "alluxio_journal_member_lag_entries",

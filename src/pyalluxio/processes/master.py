@@ -36,6 +36,8 @@ from pyalluxio.journal.quorum.survivors import ask_journal
 from pyalluxio.journal.quorum.who_may_join import WhoMayJoin
 from pyalluxio.journal.transport.admission import ALLOWED as JOURNAL_ALLOWED
 from pyalluxio.journal.transport.admission import Admission
+from pyalluxio.journal.transport.direct import handshake
+from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.interface import Transport
 from pyalluxio.journal.transport.options import TransportOptions
@@ -171,7 +173,10 @@ class MasterProcess:
             return None
         conf, own = self._conf, self._own_journal_address
         limit = conf.size_bytes("alluxio.master.embedded.journal.transport.max.inbound.message.size")
-        return GrpcTransport(
+        kind: Callable[..., Transport] = GrpcTransport
+        if conf.boolean("alluxio.master.embedded.journal.direct.enabled"):
+            kind = functools.partial(DirectTransport, direct_port=conf.integer(handshake.PORT))
+        return kind(
             Peer.at(own),
             conf.text("alluxio.master.bind.host"),
             split(own)[1],

@@ -22,6 +22,8 @@ OWN_KEYS = {
     "alluxio.job.bandwidth.max",
     "alluxio.job.batches.max",
     "alluxio.job.batches.per.worker.max",
+    "alluxio.master.embedded.journal.direct.enabled",
+    "alluxio.master.embedded.journal.direct.port",
     "alluxio.master.embedded.journal.snapshot.bandwidth",
     "alluxio.master.embedded.journal.snapshot.log.size",
     "alluxio.master.feature.level.rise.delay",
