@@ -3,7 +3,7 @@
     python bench/command_line.py [--times 5] [--dir FOLDER] [--command "fs ls /"]
 
 Starts a local cluster in its own folder, runs `bin/alluxio` as a user does, prints each time and the best one. The
-design requires 0.25 s or less for `fs ls /`.
+design requires 0.15 s or less for `fs ls /`.
 """
 
 from __future__ import annotations

@@ -448,9 +448,7 @@ class AsyncFileReader:
         """Return the block that holds a byte, and the byte's offset in it."""
         index = position // self.status.block_size_bytes
         if index >= len(self.status.blocks):
-            raise Unavailable(
-                f"Byte {position} of {self.status.path} lies past the {len(self.status.blocks)} blocks it has."
-            )
+            raise Unavailable(f"Byte {position} of {self.status.path} is beyond its {len(self.status.blocks)} blocks.")
         block = self.status.blocks[index]
         return block, position - block.offset
 

@@ -266,7 +266,7 @@ class AsyncFileSystem(PathCalls):
             yield file.path, error
 
     async def stop_load(self, path: StrPath) -> bool:
-        """Stop loading a path; return False if it is not being loaded. What is cached stays so."""
+        """Stop loading a path; return False if it is not being loaded. Cached data is kept."""
         return await self._master.stop_load(self._path_to_read(path))
 
     async def load_progress(self, path: StrPath, *, as_json: bool = True, verbose: bool = False) -> str:

@@ -239,7 +239,7 @@ class AsyncFileWriter:
         self._limits = replace(self._limits, reserve_bytes=max(1, min(size_bytes, self._limits.reserve_bytes)))
 
     async def cancel(self) -> None:
-        """Drop everything, the incomplete file too. What it was to replace stays."""
+        """Drop everything, the incomplete file too. The old file, if any, is kept."""
         if self._state == "open":
             await self._drop()
 

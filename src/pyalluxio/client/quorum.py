@@ -1,6 +1,6 @@
 """Administration of the quorum from outside: asking every master for its view, electing, removing.
 
-What official masters offer is enough to elect and remove; from Python masters the standbys' views come too, so that a
+The calls of official masters suffice to elect and remove; from Python masters the standbys' views come too, so that a
 quorum without a leader can be explained.
 """
 
@@ -152,7 +152,7 @@ class QuorumAdministration:
     async def remove(self, host: str, port: int) -> None:
         """Take a member out; returns when it is out.
 
-        Raises:   NotFound: no such member.  NoLeader.  What the leader refuses it with.
+        Raises:   NotFound: no such member.  NoLeader.  The leader's error, if it refuses.
         """
         leader = await self._leader()
         _require_member(leader.answer, f"{host}:{port}")
@@ -296,7 +296,7 @@ def _missing_votes(view: QuorumView) -> str:
         "journal"
     )
     if silent:
-        return f"{text}; {', '.join(silent)} {'does' if len(silent) == 1 else 'do'} not answer: start what is down."
+        return f"{text}; {', '.join(silent)} {'does' if len(silent) == 1 else 'do'} not answer: start stopped masters."
     return f"{text}. The majority is lost; if no other journal can be saved, use `journal force-quorum`."
 
 

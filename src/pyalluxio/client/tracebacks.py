@@ -1,6 +1,6 @@
 """Errors leave the client without its own frames: a traceback ends at the line of the program that made the call.
 
-What happened below, with gRPC's errors, is logged at debug level.
+The full traceback, with gRPC's errors, is logged at debug level.
 """
 
 from __future__ import annotations

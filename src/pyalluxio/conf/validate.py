@@ -266,7 +266,7 @@ def _classes(conf: Configuration) -> Iterator[Problem]:
         value, default = conf.text(prop.name), (prop.default or "").rpartition(".")[2]
         counterparts = {default} | (_COUNTERPARTS if "policy" in prop.name else set())
         if value.rpartition(".")[2] not in counterparts:
-            then = f"what {default} does applies" if default else "it has no effect"
+            then = f"the behaviour of {default} applies" if default else "it has no effect"
             yield _warning(
                 conf, prop.name, f"{prop.name}={value} names a Java class without a counterpart here; {then}."
             )

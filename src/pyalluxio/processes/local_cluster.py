@@ -228,7 +228,7 @@ class LocalCluster:
                     journal = self.properties_of(member)["alluxio.master.journal.folder"]
                     report(
                         f"{member.name}: left out, as it was removed from the quorum; to add it again, move {journal} "
-                        "away and restart"
+                        "aside and restart"
                     )
                     continue
                 if outcome.ran_before:

@@ -263,7 +263,7 @@ def _check_removable(source: Path) -> None:
         folders += (folder for folder, _, _ in os.walk(source, onerror=_raise_unless_gone))
     for folder in folders:
         if not os.access(folder, os.W_OK | os.X_OK) and os.path.lexists(folder):
-            raise PermissionError(errno.EACCES, "its content cannot be moved away", folder)
+            raise PermissionError(errno.EACCES, "its content cannot be moved", folder)
 
 
 def _remove_copied(source: Path, copied: dict[str, _Version]) -> list[str]:

@@ -62,7 +62,7 @@ class Tls(NamedTuple):
             raise ConfigurationError(f"{ENABLED} is true, but {CA} is not set: name the PEM file of your authority.")
         if bool(tls.certificate) != bool(tls.key):
             missing, there = (KEY, CERTIFICATE) if tls.certificate else (CERTIFICATE, KEY)
-            raise ConfigurationError(f"{there} is set, but {missing} is not: a certificate and its key go together.")
+            raise ConfigurationError(f"{there} is set, but {missing} is not: set both the certificate and its key.")
         files_of(tls).read()
         return tls
 

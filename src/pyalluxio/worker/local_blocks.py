@@ -358,7 +358,7 @@ class LocalBlocks:
         block = self.store.committed(block_id)
         if block is not None and block.length_bytes != length_bytes:
             log.error(
-                "Deleting block %d in %s: it has %d of %d bytes, as after a host went down without warning",
+                "Deleting block %d in %s: it has %d of %d bytes, probably because the host crashed",
                 block_id,
                 self.files.directory(block.location),
                 block.length_bytes,

@@ -69,7 +69,7 @@ def test_one_question_for_all_hosts(
     monkeypatch.setattr(sys, "stdin", Terminal(answer))
     code, _, err = alluxio("init", "format")
     assert code == (0 if count else 1)
-    assert err.count("Go on?") == 1
+    assert err.count("Continue?") == 1
     assert len(formatted(hosts)) == count
 
 

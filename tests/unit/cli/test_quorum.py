@@ -133,7 +133,7 @@ def test_without_enough_votes_the_members_that_have_none_are_named() -> None:
     found = quorum_report.content("MASTER", recovering_quorum(None))
     assert found["reason"] == (
         "No leader: of the 3 members only m2:19200 can vote, 2 are needed; m3:19200 is recovering, and cannot vote "
-        "until a leader has restored their journal; m1:19200 does not answer: start what is down."
+        "until a leader has restored their journal; m1:19200 does not answer: start stopped masters."
     )
     assert "m3:19200       | recovering" in quorum_report.as_text(found)
     assert [member["votes"] for member in found["members"]] == [True, True, False]

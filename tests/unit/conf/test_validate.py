@@ -128,7 +128,7 @@ def test_errors(properties: dict[str, str], text: str) -> None:
         pytest.param(
             {"alluxio.worker.block.annotator.class": "alluxio.worker.block.annotator.LRFUAnnotator"},
             "worker",
-            "what LRUAnnotator does applies",
+            "the behaviour of LRUAnnotator applies",
             id="a class without a counterpart",
         ),
         pytest.param(

@@ -133,7 +133,7 @@ async def test_persisting_it_says_what_is_in_the_way() -> None:
         await cluster.persist("/d/f", worker)
         await until(lambda: cluster.master.persistence.history.failures)
         [failure] = cluster.master.persistence.history.failures
-        assert "/d/f is another program's file, which is kept. Move it away, or rename or delete" in failure.error
+        assert "/d/f is another program's file, which is kept. Move it elsewhere, or rename or delete" in failure.error
         assert await is_kept(cluster)
 
 

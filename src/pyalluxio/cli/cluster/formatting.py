@@ -73,5 +73,5 @@ def ask(lost: Mapping[str, Sequence[str]]) -> None:
             click.echo(f"    {content}", err=True)
     if not sys.stdin.isatty():
         raise NeedsConfirmation("Nothing was formatted: there is no terminal to confirm on. Add -y to delete all this.")
-    if not click.confirm("Go on?", default=False, err=True):
+    if not click.confirm("Continue?", default=False, err=True):
         raise FailedPrecondition("Nothing was formatted. Answer y, or add -y to format without confirmation.")

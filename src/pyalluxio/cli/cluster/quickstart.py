@@ -70,7 +70,7 @@ def quickstart(invocation: Invocation, folder: Path) -> int:
             click.echo(trial.describe())
             failures += len(trial.wrong)
             process.start_cluster(invocation, folder, None, None, START_TIMEOUT_S)
-    click.echo("\nWhat runs where:\n")
+    click.echo("\nRunning processes:\n")
     click.echo(process.table_of(cluster))
     return failures
 

@@ -53,7 +53,7 @@ WITHOUT_LEADER = {"quorum", "version"}
 @click.command(context_settings=HELP_NAMES)
 @click.argument("what", type=click.Choice([*CHOICES, *NAMES_OF_2_9]), default="all", metavar=f"[{'|'.join(CHOICES)}]")
 @click.argument("folder", required=False, type=click.Path(file_okay=False, path_type=Path))
-@click.option("--output-dir", type=click.Path(file_okay=False, path_type=Path), help="Where the archive goes.")
+@click.option("--output-dir", type=click.Path(file_okay=False, path_type=Path), help="Folder for the archive.")
 @click.option("--local", is_flag=True, help="The files of this host only, running processes or not.")
 @click.option("--start-time", metavar="TIME", help="Log lines from this time on, such as 2026-01-31T12:00:00.")
 @click.option("--end-time", metavar="TIME", help="Log lines up to this time.")

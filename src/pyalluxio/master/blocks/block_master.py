@@ -250,7 +250,7 @@ class BlockMaster:
         led_ms = self.clock.now_ms() - self._leading_since_ms
         memory_ms = self.options.worker_timeout_ms + self.options.lost_worker_deletion_timeout_ms
         for name in self.registry.outdated_removals(knows_all=led_ms > memory_ms):
-            log.info("Worker %s has restarted or is gone; it is no longer decommissioned.", name)
+            log.info("Worker %s has restarted or expired; it is no longer decommissioned.", name)
             try:
                 await self.journal.record_removal(name, None)
             except AlluxioError as error:

@@ -46,7 +46,7 @@ class Loads:
         return job.record.job_id if is_new else ""
 
     async def stop(self, user: str, path: str) -> bool:
-        """Stop the load of a path; return False if none runs. What is cached stays so."""
+        """Stop the load of a path; return False if none runs. Cached data is kept."""
         await self._jobs.fresh()
         known = self._jobs.latest(JobKind.LOAD, path)
         return known is not None and await self._jobs.cancel_job(user, known.record.number)

@@ -59,7 +59,7 @@ class StateAtRest:
             store = LmdbStore(found, is_read_only=True)
         except lmdb.Error as error:
             raise DataLoss(
-                f"The namespace in {found} cannot be read ({error}). Restore a copy of that folder, or move it away: "
+                f"The namespace in {found} cannot be read ({error}). Restore a copy of that folder, or rename it: "
                 "it is rebuilt from the newest snapshot and the journal then."
             ) from error
         try:

@@ -1,1 +1,1 @@
-"""Operations on paths that also touch the under storage: locks, storage steps, metadata sync, periodic work."""
+"""Operations on paths that also touch the under storage: locks, storage steps, metadata sync."""

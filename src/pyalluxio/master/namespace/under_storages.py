@@ -423,13 +423,13 @@ async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
             if step.temp_ufs_path != step.ufs_path and not await _may_be_replaced(ufs, step, written):
                 log.warning(
                     "%s is not persisted: the under storage has another file at %s, which is kept, as is the one "
-                    "written to %s. Move that file away, or rename or remove the one in Alluxio.",
+                    "written to %s. Move that file elsewhere, or rename or remove the one in Alluxio.",
                     step.path,
                     step.ufs_path,
                     step.temp_ufs_path,
                 )
                 return StepResult(
-                    error=f"{step.ufs_path} is another program's file, which is kept. Move it away, or rename or "
+                    error=f"{step.ufs_path} is another program's file, which is kept. Move it elsewhere, or rename or "
                     "delete the one in Alluxio."
                 )
             if not ufs.is_object_store:

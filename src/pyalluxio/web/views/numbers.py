@@ -78,7 +78,7 @@ def of_master(facts: MasterFacts, times: CallTimes) -> NumbersView:
         ),
     )
     return NumbersView(
-        f"What this master has counted since it started {since} ago, or since its metrics were cleared.",
+        f"This master's counters since it started {since} ago, or since its metrics were cleared.",
         (
             ("From the cache", _hit_rate(counted, gauges)),
             ("Read by clients", words.size(_sum(counted, "Cluster.BytesRead", ("Local", "Remote", "Domain")))),
@@ -106,7 +106,7 @@ def of_worker(state: Mapping[str, Any], counted: Mapping[str, float], times: Cal
         ("BlocksLost", "damaged, or on a disk that failed"),
     )
     return NumbersView(
-        f"What this worker has counted since it started {words.span(state['uptimeMs'])} ago, or since its metrics "
+        f"This worker's counters since it started {words.span(state['uptimeMs'])} ago, or since its metrics "
         "were cleared.",
         (
             ("Sent", _size(counted, "Worker.BytesReadRemote")),
