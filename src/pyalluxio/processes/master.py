@@ -51,9 +51,10 @@ from pyalluxio.master.cluster.standby_report import INTERVAL_S as REPORT_INTERVA
 from pyalluxio.master.cluster.standby_report import Identity, StandbyReport
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.catch_up import CatchUp
-from pyalluxio.master.metastore.durable_state import DurableState, purgeable
+from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
 from pyalluxio.master.metastore.snapshot_fetch import FetchOptions, SnapshotFetch
+from pyalluxio.master.metastore.snapshot_policy import purgeable, take_snapshots
 from pyalluxio.master.restarting_task import restarted
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.master.rpc.meta_service import MasterStatus
@@ -268,7 +269,8 @@ class MasterProcess:
             master.start()
             await job_port.start()
             master.look_after(
-                state.keep(
+                take_snapshots(
+                    state,
                     lambda: node.status().log_size_bytes,
                     self._shorten(node),
                     conf.size_bytes("alluxio.master.embedded.journal.snapshot.log.size"),

@@ -15,7 +15,7 @@ from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.entries import BlockInfoEntry
 from pyalluxio.master.commit.applied import CONFIGURATION, configuration_bytes, read_applied, write_applied
-from pyalluxio.master.metastore import durable_state
+from pyalluxio.master.metastore import snapshot_policy
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Chunk, Snapshot, Snapshots
 from pyalluxio.master.metastore.store import LmdbStore
@@ -131,12 +131,12 @@ def test_interrupted_snapshot_is_not_used(tmp_path: Path) -> None:
 
 async def test_log_is_shortened_behind_a_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without it the log grows until the disk is full."""
-    monkeypatch.setattr(durable_state, "CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr(snapshot_policy, "CHECK_INTERVAL_S", 0.01)
     state = DurableState(tmp_path)
     add_block(state.open(), 0)
     durable: list[int] = []
     log_bytes = [0]
-    task = asyncio.create_task(state.keep(lambda: log_bytes[0], durable.append, 1000))
+    task = asyncio.create_task(snapshot_policy.take_snapshots(state, lambda: log_bytes[0], durable.append, 1000))
     log_bytes[0] = 999
     await asyncio.sleep(0)
     assert durable == []

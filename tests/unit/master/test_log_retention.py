@@ -6,7 +6,7 @@ import pytest
 
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.node import JournalStatus, PeerStatus, Role
-from pyalluxio.master.metastore.durable_state import LIVING_MS, purgeable
+from pyalluxio.master.metastore.snapshot_policy import LIVING_MS, purgeable
 from pyalluxio.raft.messages import Configuration, PeerId
 
 BOUND = 1000

@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.errors import UfsError
 from pyalluxio.journal.entries import BlockInfoEntry
-from pyalluxio.master.blocks.safe_mode import SafeModeTimer
+from pyalluxio.master.blocks.block_master import SafeModeTimer
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import create_file, rename, set_attribute
 from pyalluxio.master.ops.create_file import CreateFileRequest

@@ -13,7 +13,7 @@ import pytest
 
 from pyalluxio.errors import DiskFull, Unavailable
 from pyalluxio.ids import Index
-from pyalluxio.master.metastore import durable_state, snapshots
+from pyalluxio.master.metastore import snapshot_policy, snapshots
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.paced_writes import Pace, write_paced
 from pyalluxio.master.metastore.snapshots import Snapshot, Snapshots, copy_of
@@ -180,7 +180,7 @@ async def test_stopping_master_does_not_wait_for_a_copy(tmp_path: Path) -> None:
 async def test_full_disk_is_no_reason_to_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log grows for a while; when there is space again, it is shortened."""
     for name in ("CHECK_INTERVAL_S", "RETRY_INTERVAL_S"):
-        monkeypatch.setattr(durable_state, name, 0.01)
+        monkeypatch.setattr(snapshot_policy, name, 0.01)
     state = one_at(tmp_path, 0)
     free_min = snapshots.FREE_BYTES_MIN
     monkeypatch.setattr(snapshots, "FREE_BYTES_MIN", 1 << 62)
@@ -196,7 +196,7 @@ async def test_full_disk_is_no_reason_to_end(tmp_path: Path, monkeypatch: pytest
 
     monkeypatch.setattr(Snapshots, "check_space", check_space)
     durable: list[Index] = []
-    task = asyncio.create_task(state.keep(lambda: 1000, durable.append, 1000))
+    task = asyncio.create_task(snapshot_policy.take_snapshots(state, lambda: 1000, durable.append, 1000))
     await until(lambda: refused >= 2)
     assert durable == []
     monkeypatch.setattr(snapshots, "FREE_BYTES_MIN", free_min)
@@ -210,7 +210,7 @@ async def test_log_that_is_retained_on_purpose_is_no_reason_for_another_snapshot
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With 300 MB kept for members that are down, a snapshot would be taken every second, endlessly."""
-    monkeypatch.setattr(durable_state, "CHECK_INTERVAL_S", 0.001)
+    monkeypatch.setattr(snapshot_policy, "CHECK_INTERVAL_S", 0.001)
     state = one_at(tmp_path, 0)
     durable: list[Index] = []
     looks = 0
@@ -221,7 +221,7 @@ async def test_log_that_is_retained_on_purpose_is_no_reason_for_another_snapshot
         looks += 1
         return log_bytes
 
-    task = asyncio.create_task(state.keep(look, durable.append, 1000, retained_bytes=1500))
+    task = asyncio.create_task(snapshot_policy.take_snapshots(state, look, durable.append, 1000, retained_bytes=1500))
     await until(lambda: looks > 20)
     assert len(durable) == 1
     log_bytes = 2000

@@ -6,8 +6,7 @@ import pytest
 
 from pyalluxio.errors import SafeMode
 from pyalluxio.ids import WorkerId
-from pyalluxio.master.blocks.register_leases import RegisterLeases
-from pyalluxio.master.blocks.safe_mode import SafeModeTimer
+from pyalluxio.master.blocks.block_master import RegisterLeases, SafeModeTimer
 from pyalluxio.master.blocks.unknown_blocks import PASSED_MAX, PATIENCE_MS, UnknownBlocks
 
 

@@ -18,7 +18,7 @@ from pyalluxio.master.blocks.block_locations import BlockLocations
 from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
 from pyalluxio.master.blocks.workers import RegisterFacts, Worker, WorkerAddress, WorkerRegistry, WorkerState
 from pyalluxio.master.ops.context import OpSettings, ReadContext
-from pyalluxio.master.persist.persist_history import PersistHistory
+from pyalluxio.master.persist.persistence import PersistHistory
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.raft.messages import NO_PEER, Peer, PeerId, Role

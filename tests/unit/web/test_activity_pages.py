@@ -14,7 +14,7 @@ from pyalluxio.journal.entries import TO_BE_PERSISTED, UpdateInodeEntry
 from pyalluxio.master.blocks.block_locations import BlockLocations, Location, LocationState
 from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
-from pyalluxio.master.persist.persist_history import Attempt, PersistHistory
+from pyalluxio.master.persist.persistence import Attempt, PersistHistory
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay, SlowCall
 from pyalluxio.web.views import cached
 from pyalluxio.web.views.calls import calls

@@ -15,11 +15,10 @@ from typing import Protocol
 from msgspec import Struct
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotLeader, Unavailable, WorkerNotFound
+from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotLeader, SafeMode, Unavailable, WorkerNotFound
+from pyalluxio.ids import WorkerId
 from pyalluxio.master.blocks.block_locations import Location
-from pyalluxio.master.blocks.register_leases import RegisterLeases
 from pyalluxio.master.blocks.removals import Removal, name_of
-from pyalluxio.master.blocks.safe_mode import SafeModeTimer
 from pyalluxio.master.blocks.workers import Worker, WorkerRegistry, WorkerState
 from pyalluxio.wire.gen.common_pb2 import BlockInfo, BlockLocation
 
@@ -347,3 +346,72 @@ class BlockMaster:
             if self.leads() and self.safe_mode.is_over(now_ms):
                 self._orphans += [block_id for block_id in still_unknown if self.metadata.is_orphan(block_id)]
             yield
+
+
+class SafeModeTimer:
+    """Safe mode: the first `wait_ms` in which this master leads and serves, and workers may still be registering.
+
+    A leader that knew workers before does not wait, since they report to standbys, too. It may still lack a worker that
+    had not found this master yet, or a block that was just written; after `wait_ms` it lacks neither.
+    """
+
+    def __init__(self, wait_ms: int) -> None:
+        self._wait_ms = wait_ms
+        self._over_at_ms: int | None = None
+        self._settled_at_ms = 0
+
+    def leading(self, now_ms: int, *, workers_known: bool) -> None:
+        """Begin safe mode, or skip it if workers are known."""
+        self._settled_at_ms = now_ms + self._wait_ms
+        self._over_at_ms = now_ms if workers_known else self._settled_at_ms
+
+    def not_leading(self) -> None:
+        """Note that this master has lost the leadership."""
+        self._over_at_ms = None
+
+    def is_over(self, now_ms: int) -> bool:
+        """Return whether this master leads and safe mode has ended."""
+        return self._over_at_ms is not None and now_ms >= self._over_at_ms
+
+    def is_settled(self, now_ms: int) -> bool:
+        """Return whether this master leads, and every worker has had time to report its blocks."""
+        return self._over_at_ms is not None and now_ms >= self._settled_at_ms
+
+    def clock_jumped(self, by_ms: int) -> None:
+        """Shift the end of safe mode, so that the remaining time stays the same."""
+        self._settled_at_ms += by_ms
+        if self._over_at_ms is not None:
+            self._over_at_ms += by_ms
+
+    def check(self, now_ms: int) -> None:
+        """Raise SafeMode while workers may still be missing; clients try again on it."""
+        if not self.is_over(now_ms):
+            raise SafeMode("Alluxio master is in safe mode. Please try again later.")
+
+
+class RegisterLeases:
+    """At most `count_max` workers send all their blocks at a time; a lease ends with that, or after `ttl_ms`."""
+
+    def __init__(self, count_max: int, ttl_ms: int) -> None:
+        self._count_max = count_max
+        self._ttl_ms = ttl_ms
+        self._expiry_ms: dict[WorkerId, int] = {}
+
+    def request(self, worker_id: WorkerId, now_ms: int) -> int | None:
+        """Return when the worker's lease ends; None if all are taken. A worker that asks again keeps its lease."""
+        self._expiry_ms = {worker: expiry for worker, expiry in self._expiry_ms.items() if expiry > now_ms}
+        if worker_id not in self._expiry_ms:
+            if len(self._expiry_ms) >= self._count_max:
+                return None
+            self._expiry_ms[worker_id] = now_ms + self._ttl_ms
+        return self._expiry_ms[worker_id]
+
+    def holds(self, worker_id: WorkerId, now_ms: int) -> bool:
+        return self._expiry_ms.get(worker_id, 0) > now_ms
+
+    def release(self, worker_id: WorkerId) -> None:
+        self._expiry_ms.pop(worker_id, None)
+
+    def clock_jumped(self, by_ms: int) -> None:
+        """Shift the leases, so that each keeps its remaining time."""
+        self._expiry_ms = {worker: expiry_ms + by_ms for worker, expiry_ms in self._expiry_ms.items()}

@@ -23,9 +23,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from pyalluxio.errors import DataLoss, DiskFull, FailedPrecondition
+from pyalluxio.errors import DataLoss, FailedPrecondition
 from pyalluxio.ids import Index
-from pyalluxio.journal.node import JournalStatus, Role
 from pyalluxio.master.commit.applied import read_applied
 from pyalluxio.master.metastore.paced_writes import BYTES_PER_S, Pace
 from pyalluxio.master.metastore.snapshots import Snapshot, Snapshots, copy_of
@@ -36,10 +35,6 @@ from pyalluxio.raft.messages import LogPosition
 
 log = logging.getLogger(__name__)
 
-SNAPSHOT_LOG_BYTES = 256 << 20
-SYNC_INTERVAL_S = 30.0
-CHECK_INTERVAL_S = 1.0
-RETRY_INTERVAL_S = 60.0
 # At a start there are no clients that could be disturbed.
 UNLIMITED = Pace(1 << 62)
 
@@ -219,59 +214,7 @@ class DurableState:
         self._live.rename(self._old)
         self._next.rename(self._live)
 
-    async def keep(
-        self,
-        log_bytes: Callable[[], int],
-        state_durable: Callable[[Index], None],
-        log_bytes_max: int = SNAPSHOT_LOG_BYTES,
-        retained_bytes: int = 0,
-    ) -> None:
-        """Take a snapshot whenever the log has grown by `log_bytes_max`, in every role, until cancelled.
-
-        log_bytes       the size of the log on disk
-        state_durable   gets the index of each snapshot: the log up to it may be deleted
-        retained_bytes  how much of the log may be kept on purpose after a snapshot, without causing another one
-        """
-        # The size of the log after the last snapshot; measured a round later, when the log has been shortened.
-        stayed_bytes: int | None = 0
-        waited_s = 0.0
-        while True:
-            await asyncio.sleep(CHECK_INTERVAL_S)
-            waited_s += CHECK_INTERVAL_S
-            if waited_s >= SYNC_INTERVAL_S:
-                waited_s = 0.0
-                # Write-back errors show up here, long before the disk is needed for a snapshot.
-                async with self._in_use:
-                    await asyncio.to_thread(self._sync)
-            if stayed_bytes is None:
-                stayed_bytes = min(log_bytes(), retained_bytes)
-            if log_bytes() - stayed_bytes < log_bytes_max:
-                continue
-            try:
-                await self.checkpoint(state_durable)
-                stayed_bytes = None
-            except (DiskFull, OSError) as error:
-                log.error("No snapshot of the namespace could be taken, the log keeps growing: %s", error)
-                await asyncio.sleep(RETRY_INTERVAL_S)
-
-
-LIVING_MS = 5_000
-
-
-def purgeable(status: JournalStatus, snapshot_index: Index, kept_bytes_max: int) -> Index:
-    """Return up to which entry the log may be deleted, at most `snapshot_index`.
-
-    A member that fetches a snapshot, or reads the log after one, would never catch up if the leader's log were
-    shortened ahead of it every minute. So entries that a live member lacks are kept; a member that does not answer is
-    not waited for, and gets a snapshot later.
-
-    kept_bytes_max   a longer log is shortened even if members need it
-    """
-    if status.role is not Role.LEADER or status.log_size_bytes > kept_bytes_max:
-        return snapshot_index
-    needed = [
-        peer.match_index
-        for peer in status.peers
-        if peer.match_index is not None and peer.last_contact_ms is not None and peer.last_contact_ms <= LIVING_MS
-    ]
-    return min([snapshot_index, *needed])
+    async def write_back(self) -> None:
+        """Write the live state to its disk. Raises DataLoss."""
+        async with self._in_use:
+            await asyncio.to_thread(self._sync)

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
 from typing import Any
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, UfsRefused
 from pyalluxio.journal.entries import TO_BE_PERSISTED
@@ -26,7 +26,6 @@ from pyalluxio.master.ops import persist_done
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
-from pyalluxio.master.persist.persist_history import RECENT_MAX, Attempt, PersistHistory
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
 from pyalluxio.master.state import inode_tree
@@ -50,6 +49,37 @@ SCAN_PAGE = 200  # each file's inode is read, up to 60 us
 # More than a leader publishes at once; the rest has failed repeatedly, and waits like any other file.
 UNFINISHED_MAX = 256
 _NO_FAILURES: Mapping[int, str] = MappingProxyType({})
+
+
+RECENT_MAX = 10
+
+
+class Attempt(Struct, frozen=True):
+    """One attempt to persist a file; if it failed, `error` is the reason, and another attempt may follow."""
+
+    file_id: int
+    path: str
+    ended_ms: int
+    error: str = ""
+
+
+class PersistHistory(Struct):
+    """Counts since this master leads, and the latest attempts, newest first; at most one failure per file."""
+
+    persisted_count: int = 0
+    given_up_count: int = 0
+    recent: deque[Attempt] = field(default_factory=lambda: deque(maxlen=RECENT_MAX))
+    failures: deque[Attempt] = field(default_factory=lambda: deque(maxlen=RECENT_MAX))
+
+    def add(self, attempt: Attempt) -> None:
+        self.recent.appendleft(attempt)
+        if attempt.error:
+            # A file that is retried repeatedly must not hide the errors of others.
+            for earlier in [one for one in self.failures if one.file_id == attempt.file_id]:
+                self.failures.remove(earlier)
+            self.failures.appendleft(attempt)
+        else:
+            self.persisted_count += 1
 
 
 class Order(Struct, frozen=True):

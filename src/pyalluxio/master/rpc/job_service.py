@@ -12,8 +12,7 @@ from collections.abc import Callable, Iterable
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.jobs.job import JobMaster
-from pyalluxio.master.persist.persist_history import RECENT_MAX, Attempt
-from pyalluxio.master.persist.persistence import ORDERS_MAX, Persistence
+from pyalluxio.master.persist.persistence import ORDERS_MAX, RECENT_MAX, Attempt, Persistence
 from pyalluxio.master.rpc import job_messages
 from pyalluxio.master.rpc.meta_service import MasterStatus
 from pyalluxio.wire import job_configs

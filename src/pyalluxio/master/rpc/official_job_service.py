@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pyalluxio.errors import FailedPrecondition, InvalidArgument
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.jobs.official_jobs import OfficialJob, OfficialJobs
-from pyalluxio.master.persist.persist_history import RECENT_MAX
+from pyalluxio.master.persist.persistence import RECENT_MAX
 from pyalluxio.master.rpc.job_messages import STATUS
 from pyalluxio.wire import job_configs
 from pyalluxio.wire.gen import job_master_pb2 as pb

@@ -8,7 +8,7 @@ from itertools import islice
 from msgspec import Struct
 
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.persist.persist_history import PersistHistory
+from pyalluxio.master.persist.persistence import PersistHistory
 from pyalluxio.master.state.tx import INODES, TO_BE_PERSISTED
 from pyalluxio.web.views import words
 from pyalluxio.web.views.entries import EntryRow, EntryRows, browse_link
