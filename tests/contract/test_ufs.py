@@ -264,6 +264,18 @@ class UfsContract:
             async for _ in store.tree(f"{root}/missing"):
                 pass
 
+    async def test_a_folder_of_several_pages(self, store: Ufs, root: str, monkeypatch: pytest.MonkeyPatch) -> None:
+        """Sync lists in pages, and other calls at once: if the two differed, each sync would replace every file."""
+        monkeypatch.setattr("pyalluxio.ufs.obstore_objects.PAGE_KEYS", 2)
+        monkeypatch.setattr("pyalluxio.ufs.object_store.UNSORTED_BYTES_MAX", 100)
+        for number, name in enumerate(["a", "b", "c/x", "d", "é"]):
+            await put(store, f"{root}/{name}", b"x" * number)
+        whole = await store.list(root)
+        if store.type_name in ("gcs", "abfs", "wasb"):
+            monkeypatch.setattr("obstore.list_with_delimiter_async", None)  # it holds a whole folder in memory
+        found = [status async for part in store.children(root) for _, status in part]
+        assert found == sorted(whole or (), key=lambda status: status.name)
+
     async def test_deletes(self, store: Ufs, root: str) -> None:
         """A non-recursive delete that removes content, or a kind mixed up, destroys user data."""
         await put(store, f"{root}/d/f", b"x")

@@ -17,12 +17,19 @@ Rules, those of Alluxio 2.9 unless marked as different:
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import hashlib
 import logging
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import closing
+from itertools import groupby, islice
+from operator import itemgetter
+from tempfile import SpooledTemporaryFile
 from urllib.parse import quote
+
+import msgspec
 
 from pyalluxio.errors import (
     AlluxioError,
@@ -37,6 +44,7 @@ from pyalluxio.ufs.in_parallel import in_parallel
 from pyalluxio.ufs.interface import (
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
+    PAGE_ENTRIES,
     Confirm,
     CreateOptions,
     Entries,
@@ -49,10 +57,13 @@ from pyalluxio.ufs.interface import (
     UnsortedListing,
     without_scheme,
 )
+from pyalluxio.ufs.key_order import in_key_order
 from pyalluxio.ufs.objects import Objects, Page, Permissions, Stored, is_marker
+from pyalluxio.ufs.sorted_names import SortedNames
 
 log = logging.getLogger(__name__)
 
+UNSORTED_BYTES_MAX = 4 << 20  # of a listing, in memory
 COPIES_AT_ONCE = 16
 DELETED_AT_ONCE = 1000
 COPIES_MAX = 3  # of an object that other programs replace repeatedly while it is renamed
@@ -117,12 +128,34 @@ class ObjectUfs(Ufs):
 
     async def children(self, path: str, after: str = "") -> AsyncIterator[Entries]:
         if self._listing(path, after, is_delimited=True) is None:
-            async for part in super().children(path, after):
+            async for part in self._sorted_children(path, after):
                 yield part
             return
         async for page in self.tree(path, recursive=False, after=after):
             if page.entries:
                 yield page.entries
+
+    async def _sorted_children(self, path: str, after: str) -> AsyncIterator[Entries]:
+        """Yield the children of a directory whose listing may have any order, and may not fit into memory."""
+        key = key_of(path)
+        prefix, marker = _below(key), self._objects.marker(key) if key else ""
+        is_there = not key or key == self._root
+        with SpooledTemporaryFile(UNSORTED_BYTES_MAX, prefix="alluxio-names-") as lines:
+            async for page in self._objects.folder_pages(prefix):
+                is_there = is_there or bool(page.objects or page.prefixes)
+                for found in (*page.objects, *(Stored(common, 0) for common in page.prefixes)):
+                    name = found.key[len(prefix) :].removesuffix("/")
+                    if found.key not in (marker, prefix) and _is_shown(name, found.key):
+                        lines.write(b"%s\t%s\n" % (name.encode(), msgspec.json.encode(found)))
+            if not is_there:
+                raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
+            lines.seek(0)
+            by_name = await asyncio.to_thread(SortedNames, map(bytes.decode, lines))
+        with closing(by_name):
+            statuses = _statuses(by_name, await self._objects.permissions())
+            wanted = (entry for entry in in_key_order(statuses) if entry[0] > after)
+            while part := await asyncio.to_thread(lambda: [*islice(wanted, PAGE_ENTRIES)]):
+                yield part
 
     def _listing(self, path: str, after: str, *, is_delimited: bool) -> AsyncIterator[Page] | None:
         if not self.has_current_pages:
@@ -586,6 +619,20 @@ def _sign_of_rename(old: str, new: str) -> str:
     """Return the key of the object next to `new` that marks it as an unfinished copy of `old`."""
     mark = hashlib.sha256(f"{old}\0{new}".encode()).hexdigest()[:16].upper()
     return f"{_below(new.rpartition('/')[0])}.alluxio_rename.alluxio.0x{mark}.tmp"
+
+
+def _statuses(lines: Iterable[str], permissions: Permissions) -> Iterator[tuple[str, bool, UfsStatus]]:
+    """Yield one child for each name of sorted lines; a directory hides an empty object, and any other hides it."""
+    for name, same in groupby((line.partition("\t") for line in lines), itemgetter(0)):
+        objects = [msgspec.json.decode(text, type=Stored) for _, _, text in same]
+        file = next((found for found in objects if not found.key.endswith("/")), None)
+        has_directory = any(found.key.endswith("/") for found in objects)
+        if file is None or (has_directory and not file.length_bytes):
+            yield name, True, _directory_status(name, permissions)
+            continue
+        if has_directory:
+            _log_hidden(file.key)
+        yield name, False, _file_status(file, permissions)
 
 
 def _file_status(found: Stored, permissions: Permissions, name: str | None = None) -> UfsStatus:

@@ -33,6 +33,7 @@ UPLOADED_BYTES = PARTS_AT_ONCE * PART_BYTES  # sent by one file at a time
 SMALL_BYTES = 1 << 20  # sent in time over any connection
 READ_BYTES = 1 << 20
 LOOKS_AT_ONCE = 16
+PAGE_KEYS = 1000
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
 
 _T = TypeVar("_T")
@@ -125,6 +126,25 @@ class ObstoreObjects(Objects):
                     f"in its key, and these credentials cannot list such keys. Set {self._place.keys}, or rename that "
                     "object with another program."
                 ) from None
+
+    async def folder_pages(self, prefix: str) -> AsyncIterator[Page]:
+        """List page by page if the credentials allow that: obstore returns a whole folder at once."""
+        after, is_empty = "", True
+        while self._unusual_keys is not None:
+            try:
+                page, after = await self._unusual_keys.page(prefix, delimited=True, page_max=PAGE_KEYS, after=after)
+            except AlluxioError as error:
+                if after:
+                    raise
+                log.debug("%s is listed by obstore: %s", prefix, error)
+                break
+            is_empty = is_empty and not page.objects and not page.prefixes
+            yield page
+            if not after:
+                break
+        if is_empty:  # it may still have a marker
+            async for page in self.pages(prefix, delimited=True):
+                yield page
 
     async def _paths(self, prefix: str, *, delimited: bool, page_max: int) -> AsyncIterator[Page]:
         """Yield the objects that obstore lists. Raises InvalidArgument: a key is not a path."""
