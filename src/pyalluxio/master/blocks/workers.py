@@ -499,6 +499,10 @@ class WorkerRegistry:
             for worker_id in self.blocks.workers_of(block_id):
                 self._workers[worker_id].to_remove.add(block_id)
 
+    def keepers_of(self, block_id: int) -> list[WorkerId]:
+        """Return the live workers that have a block, without those that are to remove it."""
+        return [each for each in self.blocks.workers_of(block_id) if block_id not in self._workers[each].to_remove]
+
     def delete_blocks(self, block_ids: Sequence[int], now_ms: int) -> None:
         """Remove blocks that the master has deleted from all workers; they do not count as lost."""
         self.free_blocks(block_ids)

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileDoesNotExist, InvalidArgument
+from pyalluxio.errors import FileDoesNotExist, InvalidArgument, Unavailable
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.jobs import cursor as cursors
@@ -35,6 +35,7 @@ from pyalluxio.master.state.acl import READ
 
 log = logging.getLogger(__name__)
 
+FREED_WITHIN_S = 30.0
 SETTLE_INTERVAL_S = 0.1
 # More workers than any cluster has.
 COPIES_MAX = 10_000
@@ -206,6 +207,7 @@ class LoadRun:
                 await feed(work, steps, _unlisted, self._has_changes, dispatcher.wake, self._wanted)
                 await dispatcher.ask(work.relied_on - dispatcher.unreachable, self._ask)
                 if not work.begin_next_pass(dispatcher.unreachable):
+                    self._check_copies()
                     return
         finally:
             dispatcher.remove(work)
@@ -227,6 +229,7 @@ class LoadRun:
         # Since they were found, a reader or a worker that returned may have brought some.
         is_done = self._is_done(batch.worker_id)
         blocks = [task.piece for task in batch.tasks if not is_done(task.piece.block_id)]
+        await self._until_freed(batch.worker_id, blocks)
         refused = await self._parts.workers.load(address, batch.job_id, work.user, blocks) if blocks else {}
         # Official workers refuse blocks that they have already.
         is_done = self._is_done(batch.worker_id)
@@ -234,6 +237,27 @@ class LoadRun:
         self._totals.block_count += len(blocks) - len(refused)
         self._totals.refusal_count += len(refused)
         return refused
+
+    async def _until_freed(self, worker_id: int, blocks: Sequence[Block]) -> None:
+        """Wait until a worker has removed those of the blocks that were just freed; it would remove them afterwards.
+
+        Raises:   Unavailable: it does not.
+        """
+        worker = self._parts.blocks.registry.worker(worker_id)
+        for _ in range(round(FREED_WITHIN_S / SETTLE_INTERVAL_S)):
+            if worker is None or not any(block.block_id in worker.to_remove for block in blocks):
+                return
+            await asyncio.sleep(SETTLE_INTERVAL_S)
+        raise Unavailable(f"It has not removed the freed copies of these blocks within {FREED_WITHIN_S:g} s.")
+
+    def _check_copies(self) -> None:
+        """Fail a load that has made fewer copies than were requested."""
+        wanted, possible = self._request.copies, len(self._able())
+        if wanted > max(1, possible) and not self.work.problem:
+            self.work.problem = (
+                f"{wanted} copies were requested, but the workers {self._choice.text}can hold only {possible}. "
+                "Add workers, or request fewer copies."
+            )
 
     def _is_done(self, worker_id: int) -> Callable[[int], bool]:
         """Return the question whether a worker need not load a block."""
@@ -244,7 +268,7 @@ class LoadRun:
 
     def _holders(self, block_id: int) -> set[int]:
         """Return the workers that answer and have a block."""
-        holders: set[int] = set(self._parts.blocks.registry.blocks.workers_of(block_id))
+        holders: set[int] = set(self._parts.blocks.registry.keepers_of(block_id))
         return holders - self._parts.dispatcher.unreachable
 
     def _may_get(self, block_id: int, worker_id: int) -> bool:
@@ -262,7 +286,7 @@ class LoadRun:
         Only workers that answer count.
         """
         unreachable = self._parts.dispatcher.unreachable
-        workers_of = self._parts.blocks.registry.blocks.workers_of
+        keepers_of = self._parts.blocks.registry.keepers_of
         if self._request.copies > 1:
             copies = min(self._request.copies, max(1, len(self._able())))
 
@@ -274,7 +298,7 @@ class LoadRun:
             return has_copies
 
         def has_copy(block_id: int) -> bool:
-            for worker_id in workers_of(block_id):
+            for worker_id in keepers_of(block_id):
                 if worker_id not in unreachable:
                     relied_on.add(worker_id)
                     return True
