@@ -223,6 +223,64 @@ def test_freeing_a_worker(served: Cluster, folder: Path, shell: Shell) -> None:
             assert shell("freeWorker", HOST) == (True, "Target worker has been freed successfully.\n")
 
 
+def cached(served: Cluster, path: str) -> set[int]:
+    """Return the percentages to which the files below a path are cached."""
+    with served.file_system() as fs:
+        return {file.in_alluxio_percentage for file in fs.find(path)}
+
+
+@pytest.mark.parametrize("options", ["", "--local", "--submit --partial-listing"])
+def test_loading(served: Cluster, folder: Path, shell: Shell, options: str) -> None:
+    path = f"/{folder.name}"
+    succeeded, text = shell("load", path, *options.split())
+    assert succeeded, text
+    assert ("is successfully submitted" if "--submit" in options else f"{path} loaded\n") in text
+    wait_until(lambda: cached(served, path) == {100})
+
+
+def test_persisting_and_copying(served: Cluster, folder: Path, shell: Shell) -> None:
+    path = f"/{folder.name}"
+    with served.file_system() as fs:
+        fs.write_bytes(f"{path}/sub/result", b"new", write_type="MUST_CACHE")
+        printed = f"Found 1 files to persist.\n(1/1) Successfully persisted file: {path}/sub/result\n"
+        assert shell("persist", path) == (True, printed)
+        assert (folder / "sub/result").read_text() == "new"
+        assert shell("cp", "--thread", "2", "-R", f"{path}/sub", f"{path}/copy")[0]
+        assert names(served, f"{path}/copy") == {"/deep": 4, "/result": 3}
+
+
+def test_a_load_right_after_a_free(served: Cluster, folder: Path) -> None:
+    """The copies that the worker is about to remove counted as cached, so the load succeeded and left nothing."""
+    path = f"/{folder.name}"
+    with served.file_system() as fs:
+        for _ in range(2):
+            fs.free(path, recursive=True)
+            assert fs.jobs.ended(fs.jobs.load(path)).is_complete
+            assert json.loads(fs.load_progress(path))["mLoadedByteCount"] == 7
+    assert cached(served, path) == {100}
+
+
+def test_every_form_of_load_prints_json(folder: Path, ours: Shell) -> None:
+    path = f"/{folder.name}"
+    assert json.loads(ours("load", path, "--stop", "--json")[1]) == {"path": path, "stopped": False}
+    assert json.loads(ours("load", path, "--local", "--json")[1]) == {"paths": [path], "errors": []}
+    assert json.loads(ours("load", path, "--submit", "--json")[1])["jobId"]
+
+
+def test_jobs_that_sync_persist_and_free(served: Cluster, folder: Path) -> None:
+    path = f"/{folder.name}"
+    change(folder)
+    with served.file_system() as fs:
+        fs.write_bytes(f"{path}/result", b"new", write_type="MUST_CACHE")
+    for kind, code in (("sync", 0), ("free", 1), ("persist", 0), ("free", 0)):
+        done = served.alluxio("job", "submit", "--type", kind, "--src", path)
+        assert done.returncode == code, done.stderr
+        assert (f"{path}/result" in done.stderr) == bool(code), "an only copy is named, and kept"
+    assert names(served, path) == {"/old": 15, "/new": 3, "/sub/fresh": 5, "/result": 3}
+    assert (folder / "result").read_text() == "new"
+    wait_until(lambda: cached(served, path) == {0})
+
+
 def test_what_is_cached(served: Cluster, folder: Path, ours: Shell) -> None:
     path = f"/{folder.name}"
     with served.file_system() as fs:

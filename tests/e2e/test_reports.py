@@ -259,6 +259,8 @@ info version
 init validate --type conf
 job cmd-status JOB
 job job-status JOB
+job cancel JOB
+job leader
 job list
 job submit --type cp --src /shown/file --dst /shown/c
 journal backup --local FOLDER

@@ -43,7 +43,7 @@ ENDED = frozenset({COMPLETED, FAILED, CANCELED})
 LOADED, COPIED, MOVED, PROCESSED = "loaded", "copied", "moved", "processed"
 # 2.9's words for what a command does with a file.
 VERBS = {pb.DIST_LOAD: LOADED, pb.DIST_CP: COPIED}
-VERBS_OF_KINDS = {"load": LOADED, "copy": COPIED, "move": MOVED}
+VERBS_OF_KINDS = {"load": LOADED, "copy": COPIED, "move": MOVED, "persist": "persisted", "free": "freed"}
 _COMMA = re.compile(",(?=/|$)")
 
 
@@ -91,7 +91,7 @@ class Job(NamedTuple):
 class Outcome(NamedTuple):
     """What a job has done with its files so far.
 
-    verb            loaded, copied, moved or processed
+    verb            loaded, copied, moved, persisted, freed or processed
     done            the files that are done, only the last ones of a large job
     failures        the files that failed, only the first ones if there are many
     error           why it failed as a whole, or what it waits for
@@ -219,6 +219,18 @@ class Jobs:
         if bandwidth is not None:
             job.bandwidth = bandwidth
         return await self.submit_own(job, "load only metadata, or only files with certain names")
+
+    async def persist(self, path: StrPath) -> int:
+        """Write all files below a path that are only cached to the under storage; return the job's number."""
+        return await self.submit_own(own.OwnJob(kind="persist", path=_path(path)), "persist folders: use `fs persist`")
+
+    async def free(self, path: StrPath) -> int:
+        """Drop the cached copies below a path; return the job's number. Pinned files and only copies fail, and stay."""
+        return await self.submit_own(own.OwnJob(kind="free", path=_path(path)), "free files: use `fs free`")
+
+    async def sync(self, path: StrPath) -> int:
+        """Compare all metadata below a path with the under storage; return the job's number."""
+        return await self.submit_own(own.OwnJob(kind="sync", path=_path(path)), "sync: use `fs loadMetadata -R -F`")
 
     async def submit(self, config: JobConfig) -> int:
         """Begin a job of 2.9; return its number."""

@@ -41,8 +41,6 @@ ACTS = {
     ("init", "format"),
     ("init", "validate-host"),
     ("journal", "checkpoint"),
-    ("job", "cancel"),
-    ("job", "leader"),
     ("job", "load"),
     ("journal", "force-quorum"),
     ("journal", "format"),

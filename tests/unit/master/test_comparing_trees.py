@@ -166,8 +166,11 @@ async def test_marks_for_the_next_access() -> None:
         assert await cluster.exists("/later", load=messages.NEVER)
 
 
-async def test_syncs_that_run_on_the_master(capsys: pytest.CaptureFixture[str]) -> None:
+async def test_syncs_that_run_on_the_master(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """`loadMetadata -v2`: an ended one is remembered, a failed one is an error, a cancelled one stops."""
+    monkeypatch.setattr("pyalluxio.master.jobs.sync_run.PAUSES_S", (0.0,))
     disk = Disk()
     async with disk.master() as cluster:
         master = NearMaster(cluster)
@@ -175,7 +178,8 @@ async def test_syncs_that_run_on_the_master(capsys: pytest.CaptureFixture[str]) 
             await disk.ufs.put(f"/data{name}")
         await sync_task.load(master, "/t", recursive=True, polling_ms=None, form="json")
         (shown,) = json.loads(capsys.readouterr().out)
-        assert (shown["id"], shown["state"], shown["compared"]) == (0, "SUCCEEDED", 3)
+        assert (shown["state"], shown["compared"]) == ("SUCCEEDED", 4)
+        assert [job.record.number for job in cluster.master.jobs.known] == [shown["id"]]
         assert await cluster.names("/t", recursive=True, load=messages.NEVER) == ["/t/a", "/t/b", "/t/b/c"]
         await disk.ufs.delete_file("/data/t/a")
         await sync_task.load(master, "/t/a", recursive=False, polling_ms=None, form="text")
@@ -184,16 +188,16 @@ async def test_syncs_that_run_on_the_master(capsys: pytest.CaptureFixture[str]) 
         with pytest.raises(NotFound, match="Task group id 99 not found"):
             await sync_task.get(master, 99, "text")
         with pytest.raises(AlluxioError, match="ended already"):
-            await sync_task.cancel(master, 0, "text")
+            await sync_task.cancel(master, shown["id"], "text")
 
         going = disk.ufs.waiting["list"] = asyncio.Event()
         request = messages.SyncMetadataPRequest(path="/t")
         request.options.loadDescendantType = ONE
         started = await cluster.call("sync_metadata_async", request)
         again = await cluster.call("sync_metadata_async", request)
-        assert started.taskGroupId == again.taskGroupId == 2, "the same path is not synced twice at a time"
-        await sync_task.cancel(master, 2, "text")
-        await until_answered(lambda: has_state(cluster, 2, messages.CANCELED))
+        assert started.taskGroupId == again.taskGroupId == 1, "the same path is not synced twice at a time"
+        await sync_task.cancel(master, 1, "text")
+        await until_answered(lambda: has_state(cluster, 1, messages.CANCELED))
         going.set()
         disk.ufs.break_down("list")
         with pytest.raises(AlluxioError, match="The storage is down"):

@@ -342,7 +342,8 @@ async def test_every_worker_gets_a_copy(workers: Workers) -> None:
         jobs = cluster.master.jobs
         number = await jobs.submit_job(OWNER, JobRequest(kind=JobKind.LOAD, path="/a", copies=2**31 - 1))
         info = await jobs.job_ended(OWNER, number, timeout_s=30)
-        assert (info.state, info.problem) == (JobState.SUCCEEDED, "")
+        assert info.state is JobState.FAILED
+        assert info.problem.startswith("2147483647 copies were requested, but the workers can hold only 25.")
         [block_id] = (await cluster.status(path)).blockIds
         assert len(cluster.master.block_master.registry.blocks.workers_of(block_id)) == 25
 
@@ -391,6 +392,22 @@ async def test_a_folder_is_freed(workers: Workers) -> None:
         with pytest.raises(NotFound, match="/none"):
             await jobs.submit_job(OWNER, JobRequest(kind=JobKind.FREE, path="/none"))
     disk.check()
+
+
+async def test_a_recursive_sync_of_the_shell_survives_its_leader() -> None:
+    """`fs loadMetadata -v2 -R` of a large bucket takes minutes."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        await stored_files(disk, "a", 3)
+        going = disk.ufs.waiting["list"] = asyncio.Event()
+        request = messages.SyncMetadataPRequest(path="/a", options={"loadDescendantType": "ALL"})
+        number = (await cluster.call("sync_metadata_async", request)).taskGroupId
+    going.set()
+    async with disk.master() as cluster:
+        await cluster.master.jobs.job_ended(OWNER, number, timeout_s=30)
+        [task] = (await cluster.call("get_sync_progress", messages.GetSyncProgressPRequest(taskGroupId=number))).task
+        assert (task.state, task.successOpCount) == (messages.SUCCEEDED, 4)
+        assert len(await cluster.names("/a", load=messages.NEVER)) == 3
 
 
 async def test_a_lost_file_cannot_be_persisted() -> None:

@@ -54,7 +54,7 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
             help="Format of the progress report.",
         ),
         click.option("--verbose", is_flag=True, help="Also show the files that failed."),
-        click.option("--json", "only_json", is_flag=True, help="Print the progress as JSON only, for programs."),
+        click.option("--json", "only_json", is_flag=True, help="Print only JSON, for programs."),
     )
     for option in reversed(options):
         function = option(function)
@@ -81,23 +81,29 @@ def command(invocation: Invocation, /, words: tuple[str, ...], action: str | Non
     arity(words, 1, 1)
     if not local:
         return _load(invocation, words[0], action, **options)
+    only_json = options.pop("only_json")
     if action is not None or any(options.values()):
         raise click.UsageError(
             "--local cannot be combined with other options, because the command itself loads the files."
         )
-    return run(invocation, words, lambda fs: _load_here(fs, words[0]), cluster_defaults=False)
+    return run(invocation, words, lambda fs: _load_here(fs, words[0], only_json), cluster_defaults=False)
 
 
-async def _load_here(fs: AsyncFileSystem, word: str) -> None:
+async def _load_here(fs: AsyncFileSystem, word: str, only_json: bool) -> None:
     """Load files one after the other, as 2.9 does, but go on after a failure."""
     failures: list[AlluxioError] = []
+    loaded = []
     async for path in expand(fs, word):
         count = len(failures)
         async for file, error in fs.load_here(path):
             if error is not None:
                 failures.append(Unknown(f"{printable(file)} could not be loaded: {error}"))
         if len(failures) == count:
-            click.echo(printable(f"{path} loaded"))
+            loaded.append(path)
+            if not only_json:
+                click.echo(printable(f"{path} loaded"))
+    if only_json:
+        click.echo(json.dumps({"paths": loaded, "errors": list(map(str, failures))}))
     raise_all(failures)
 
 
@@ -146,15 +152,18 @@ def _load(
             raise InvalidArgument(f"--{action} takes one path, without wildcards: {word}.")
         path = await anext(expand(fs, word))
         if action == SUBMIT:
-            click.echo(_submitted(path, await _submit(fs, path, options), options))
+            job_id = await _submit(fs, path, options)
+            content = {"path": path, "jobId": job_id or None, "wasRunning": not job_id}
+            click.echo(json.dumps(content) if only_json else _submitted(path, job_id, options))
             return 0
         if action == STOP:
             is_stopped = await fs.stop_load(path)
-            click.echo(
+            text = (
                 f"Load '{path}' is successfully stopped."
                 if is_stopped
                 else f"Cannot find load job for path {path}, it might have already been stopped or finished"
             )
+            click.echo(json.dumps({"path": path, "stopped": is_stopped}) if only_json else text)
             return 0
         return await _show_progress(fs, path, form or "TEXT", verbose=verbose, only_json=only_json)
 

@@ -35,7 +35,8 @@ def command(
 ) -> int:
     """Write files that are only cached to the under storage, and wait until they are there.
 
-    Persisted files that another program has deleted there are written again if they are completely cached.
+    Persisted files that another program has deleted there are written again if they are completely cached. For
+    large folders, `alluxio job submit --type persist` is faster, and continues without the command.
     """
     arity(words, 1, None)
 
@@ -54,28 +55,31 @@ def command(
                     missing += [(file, 0) for file in await _vanished(fs, path, failures)]
         if form == TEXT:
             click.echo(f"Found {len(missing)} files to persist.")
-        slots = asyncio.Semaphore(parallelism)
+        waiting = iter(missing)
         persisted: list[str] = []
         done_bytes = 0
 
         async def one(path: str, length: int) -> None:
             nonlocal done_bytes
-            async with slots:
-                try:
-                    await fs.persist(path, wait_s=timeout_ms / 1000, delay_ms=wait_ms)
-                except AlluxioError as error:
-                    failures.append(error)
-                    return
+            try:
+                await fs.persist(path, wait_s=timeout_ms / 1000, delay_ms=wait_ms)
+            except AlluxioError as error:
+                failures.append(error)
+                return
             persisted.append(path)
             done_bytes += length
             show_progress(Amount(done_bytes, total_bytes, counted(len(persisted), len(missing), len(failures))))
             if form == TEXT:
-                click.echo(f"Successfully persisted file: {path}, {len(persisted)}/{len(missing)} files completed")
+                click.echo(f"({len(persisted)}/{len(missing)}) Successfully persisted file: {path}")
+
+        async def in_turn() -> None:
+            for each in waiting:
+                await one(*each)
 
         total_bytes = sum(length for _, length in missing)
         with progress_bar("Persisting") as show_progress:
             show_progress(Amount(0, total_bytes, counted(0, len(missing), 0)))
-            await asyncio.gather(*(one(*each) for each in missing))
+            await asyncio.gather(*(in_turn() for _ in range(parallelism)))
         if form != TEXT:
             show(form, {"fileCount": len(missing), "paths": persisted, "errors": list(map(str, failures))}, list)
         raise_all(failures)

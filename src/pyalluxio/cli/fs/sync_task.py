@@ -35,10 +35,12 @@ async def load(client: MasterClient, path: str, *, recursive: bool, polling_ms: 
     if polling_ms is not None and form == TEXT:
         click.echo(f"Task group {group_id} has been submitted successfully.")
         click.echo(f"It continues if this command ends. To cancel it: alluxio fs loadMetadata -o cancel -id {group_id}")
-    tasks = await _task(client, group_id)
+    tasks, reported = await _task(client, group_id), ""
     try:
         async with progress_line(lambda: f"{sum(task.successOpCount for task in tasks):,} paths compared"):
             while any(task.state == pb.RUNNING for task in tasks):
+                if (problem := tasks[0].exception.exceptionMessage) not in ("", reported):
+                    click.echo(printable(reported := problem), err=True)
                 await asyncio.sleep(POLL_S if polling_ms is None else polling_ms / 1000)
                 tasks = await _task(client, group_id)
                 if polling_ms is not None and form == TEXT and any(task.state == pb.RUNNING for task in tasks):

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem
 
 COPY, MOVE = "cp", "mv"
+IN_PLACE = ("persist", "free", "sync")
 
 
 def common_options(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -80,22 +81,31 @@ def distributed_mv(invocation: Invocation, /, words: tuple[str, ...], **options:
 
 
 @click.command("submit", context_settings=HELP_NAMES)
-@click.option("--type", "kind", type=click.Choice([COPY, MOVE]), required=True, help="Copy or move.")
+@click.option("--type", "kind", type=click.Choice([COPY, MOVE, *IN_PLACE]), required=True, help="What to do.")
 @click.option("--src", "source", required=True, metavar="PATH", help="The file or folder.")
 @click.option(
-    "--dst", "target", required=True, metavar="PATH", help="The full path of the copy, not its parent folder."
+    "--dst",
+    "target",
+    default="",
+    metavar="PATH",
+    help="For cp and mv: the full path of the copy, not its parent folder.",
 )
 @common_options
 @overwrite_option
 @click.pass_obj
 def submit(invocation: Invocation, /, kind: str, source: str, target: str, **options: Any) -> int:
-    """Copy or move files with the workers; the same as `fs distributedCp` and `fs distributedMv`.
+    """Copy, move, persist or free files, or sync their metadata, as a job that survives a fail-over.
+
+    The first two are the same as `fs distributedCp` and `fs distributedMv`.
 
     \b
     Examples:
       alluxio job submit --type cp --src /data/2026 --dst /backup/2026
       alluxio job submit --type mv --src /data/2026 --dst /archive/2026 --async
+      alluxio job submit --type persist --src /results
     """
+    if bool(target) == (kind in IN_PLACE):
+        raise click.UsageError(f"--type {kind} takes no --dst." if target else "Missing option '--dst'.")
     return _run(invocation, kind, source, target, **options)
 
 
@@ -112,21 +122,22 @@ def _run(
     overwrite: bool,
 ) -> int:
     if is_pattern(source) or is_pattern(target):
-        raise InvalidArgument(
-            f"Expected two paths without wildcards, not {source} and {target}. If a name contains a *, add --literal."
-        )
-    from_path, to_path = paths.parse_own(source), new_path(target)
+        named = f"two paths without wildcards, not {source} and {target}" if target else f"no wildcards in {source}"
+        raise InvalidArgument(f"Expected {named}. If a name contains a *, add --literal.")
+    from_path, to_path = paths.parse_own(source), "" if kind in IN_PLACE else new_path(target)
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.jobs.waiting import MIGRATE, finished, submitted
 
         if kind == COPY:
             submission = fs.jobs.copy(from_path, to_path, overwrite=overwrite, batch_size=batch_size)
+        elif kind in IN_PLACE:
+            submission = getattr(fs.jobs, kind)(from_path)
         else:
             submission = fs.jobs.move(from_path, to_path, overwrite=overwrite)
         if at_once:
-            await submitted(submission, MIGRATE, form=form)
+            await submitted(submission, kind if kind in IN_PLACE else MIGRATE, form=form)
         else:
             await finished(fs.jobs, submission, from_path, form=form)
 
-    return run(invocation, (source, target), work, cluster_defaults=False)
+    return run(invocation, (source, target or source), work, cluster_defaults=False)

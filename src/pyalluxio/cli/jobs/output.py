@@ -30,6 +30,8 @@ def job_lines(job: Job, *, every_task: bool) -> Iterator[str]:
     yield from _result_lines(job)
     if job.progress is not None:
         yield f"Progress: {progress_text(job.progress)}"
+        if job.state in ("CREATED", "RUNNING"):
+            yield from _remaining_lines(job.progress)
     yield from (f"Failed: {printable(f'{path}: {reason}')}" for path, reason in job.failures)
     for task in job.tasks if every_task else ():
         yield f"Task {task.number}"
@@ -37,6 +39,14 @@ def job_lines(job: Job, *, every_task: bool) -> Iterator[str]:
         yield f"\tDescription: {printable(task.description)}"
         yield f"\tStatus: {task.state}"
         yield from (f"\t{line}" for line in _result_lines(task))
+
+
+def _remaining_lines(progress: Progress) -> Iterator[str]:
+    from pyalluxio.obs.official_words import size
+
+    if progress.total_bytes is not None:
+        rest, rate = max(0, progress.total_bytes - progress.done_bytes), progress.bytes_per_s
+        yield f"Remaining: {size(rest)}" + (f", about {-(-rest // rate):,} s" if rate else "")
 
 
 def _result_lines(job: Job) -> Iterator[str]:

@@ -107,8 +107,9 @@ def command_status(invocation: Invocation, number: int, form: str) -> int:
 
 @click.command("cancel", context_settings=HELP_NAMES)
 @number_of_job
+@form_options()
 @click.pass_obj
-def cancel(invocation: Invocation, number: int) -> int:
+def cancel(invocation: Invocation, number: int, form: str) -> int:
     """Cancel a job; files that it has already copied or loaded are kept.
 
     \b
@@ -118,13 +119,15 @@ def cancel(invocation: Invocation, number: int) -> int:
 
     async def work(fs: AsyncFileSystem) -> None:
         await fs.jobs.cancel(number)
+        show(form, {"id": number}, list)
 
     return run(invocation, (), work, cluster_defaults=False)
 
 
 @click.command("leader", context_settings=HELP_NAMES)
+@form_options()
 @click.pass_obj
-def leader(invocation: Invocation) -> int:
+def leader(invocation: Invocation, form: str) -> int:
     """Print the host of the master that runs the jobs: the leading master.
 
     \b
@@ -133,6 +136,7 @@ def leader(invocation: Invocation) -> int:
     """
 
     async def work(fs: AsyncFileSystem) -> None:
-        click.echo((await fs.jobs.leader()).rpartition(":")[0])
+        host = (await fs.jobs.leader()).rpartition(":")[0]
+        show(form, {"host": host}, lambda: [host])
 
     return run(invocation, (), work, cluster_defaults=False)

@@ -1,6 +1,7 @@
 """Metadata syncs that run by themselves: `SyncMetadata` of 2.9 and its relatives start, watch and cancel them.
 
-They belong to one leadership. After a fail-over their ids are unknown, and the client starts them again.
+These are the syncs of a single folder; a recursive one is a job if the feature level allows it. They end with their
+leadership, and the next leader does not know their ids.
 """
 
 from __future__ import annotations
@@ -96,6 +97,9 @@ class SyncTasks:
         finally:
             task.ended_s = time.monotonic()
             log.info("Metadata sync %d of %s: %s %s", task.id, task.path, task.state.value, task.problem)
+
+    def __contains__(self, task_id: int) -> bool:
+        return task_id in self._tasks
 
     def get(self, task_id: int) -> SyncTask:
         """Return a sync. NotFound: there is none with this id, or it ended long ago."""

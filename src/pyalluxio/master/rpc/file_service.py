@@ -8,6 +8,7 @@ from typing import Any
 from pyalluxio import path as paths
 from pyalluxio.errors import FileAlreadyExists, Unknown
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
+from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.loads import Loads
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.overwritten_files import OverwrittenFiles
@@ -43,7 +44,10 @@ CREATIONS_MAX = 5
 class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCalls, SyncCalls):
     """The calls of clients, shells and Hadoop that use the namespace."""
 
-    def __init__(self, master: FileSystemMaster, metadata: Metadata, infos: InfoBytes, loads: Loads) -> None:
+    def __init__(
+        self, master: FileSystemMaster, metadata: Metadata, infos: InfoBytes, loads: Loads, jobs: JobMaster
+    ) -> None:
+        self._jobs = jobs
         self._loads = loads
         self._master = master
         self._metadata = metadata
