@@ -271,7 +271,7 @@ class UfsContract:
         for number, name in enumerate(["a", "b", "c/x", "d", "é"]):
             await put(store, f"{root}/{name}", b"x" * number)
         whole = await store.list(root)
-        if store.type_name in ("gcs", "abfs", "wasb"):
+        if getattr(getattr(store, "_objects", None), "_unusual_keys", None):
             monkeypatch.setattr("obstore.list_with_delimiter_async", None)  # it holds a whole folder in memory
         found = [status async for part in store.children(root) for _, status in part]
         assert found == sorted(whole or (), key=lambda status: status.name)
