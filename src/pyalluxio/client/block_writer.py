@@ -17,11 +17,14 @@ from pyalluxio.client.block_reader import INLINE_BYTES_MAX, WORKER
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Internal, OutOfSpace, Status, Unavailable
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
-from pyalluxio.wire.gen import block_worker_pb2
+from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2
 from pyalluxio.wire.methods import method
 
 # A local writer asks for at least this much more when its reservation ends, as official clients do.
 RESERVE_MORE_BYTES_MIN = 8 << 20
+SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
+# Up to this size, setting up a stream or a short circuit takes longer than sending the bytes.
+SMALL_BLOCK_BYTES_MAX = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +132,55 @@ class RemoteWriter:
     def cancel(self) -> None:
         """Drop what was written."""
         self._stream.cancel()
+
+
+class SmallBlockWriter:
+    """A block that one call has written and committed, so that nothing is left to do."""
+
+    def __init__(self, length_bytes: int) -> None:
+        self.position = length_bytes
+
+    @classmethod
+    async def put(
+        cls,
+        channel: Channel,
+        block_id: int,
+        data: bytes,
+        *,
+        tier: int,
+        medium: str,
+        limits: WriteLimits,
+        count: Callable[[int], None] | None,
+    ) -> SmallBlockWriter:
+        """Write a whole block.
+
+        count     gets the number of bytes if the worker is on this host, as for a short circuit
+
+        Raises:   Unimplemented: the worker is an official or an older one.
+        """
+        request = small_block_pb2.PutBlockRequest(
+            id=block_id, tier=tier, mediumType=medium, data=data, isLocal=bool(count)
+        )
+        try:
+            await channel.unary(method(SMALL_BLOCKS, "PutBlock"), request, limits.data_timeout_s)
+        except AlluxioError as error:
+            raise _not_cancelled(error) from error
+        if count is not None:
+            count(len(data))
+        return cls(len(data))
+
+    async def write(self, data: memoryview) -> None:
+        """Do nothing: the worker has these bytes."""
+        assert len(data) == self.position
+
+    async def flush(self) -> None:
+        """Do nothing."""
+
+    async def close(self) -> None:
+        """Do nothing."""
+
+    def cancel(self) -> None:
+        """Do nothing: the block is deleted with its file."""
 
 
 def _not_cancelled(error: AlluxioError) -> AlluxioError:

@@ -17,7 +17,7 @@ import io
 import os
 import threading
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar, overload
 
 from pyalluxio.client.blocking_files import BufferedFile, FileReader, FileWriter, TextFile, WritableFile
@@ -260,6 +260,19 @@ class FileSystem:
     load_here = _iterating(AsyncFileSystem.load_here)
     find = _iterating(AsyncFileSystem.find, AsyncFileSystem._found_pages)
     read_many = _iterating(AsyncFileSystem.read_many)
+
+    def write_many(
+        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any
+    ) -> None:
+        """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
+
+        Raises:   the first error, after the files in progress have ended; no further file is begun.
+        """
+        from pyalluxio.client.trees import in_portions
+
+        # A generator runs on the caller's thread: it may take long, or use this file system itself.
+        for portion in in_portions(files.items() if isinstance(files, Mapping) else files):
+            self._run(self._core.write_many(portion, parallel=parallel, **wanted))
 
     @overload
     def open(self, path: StrPath, mode: Literal["rb"] = "rb", **wanted: Any) -> BufferedFile: ...

@@ -26,6 +26,9 @@ if TYPE_CHECKING:
     from pyalluxio.client.policy import Policy
 
 BUFFER_BYTES = 8 << 20
+# Small files mostly wait for commits, which they can share. Large ones each need a buffer, and space on a worker.
+SMALL_BYTES = 256 << 10
+SMALL_AT_ONCE = 32
 
 Advance = Callable[[float], None]
 
@@ -44,7 +47,7 @@ def unwatched(_: Items) -> Iterator[Advance]:
 class Copier:
     """Copies with the same options.
 
-    parallel      files at a time
+    parallel      files at a time; None: two large ones per processor, and more small ones
     buffer_bytes  read at once
     preserve      inside the cluster, give copies the owner, group, mode and ACL of their sources
     overwrite     replace existing files of the cluster; local ones are always replaced
@@ -54,7 +57,7 @@ class Copier:
     """
 
     fs: PathCalls
-    parallel: int
+    parallel: int | None
     buffer_bytes: int = BUFFER_BYTES
     preserve: bool = False
     policy: Policy | None = None
@@ -63,15 +66,22 @@ class Copier:
     report: Callable[[str], object] = str
     progress: Callable[[Items], AbstractContextManager[Advance]] = unwatched
 
+    @property
+    def at_once(self) -> int:
+        """How many files are in progress at most."""
+        return self.parallel or max(SMALL_AT_ONCE, 2 * len(os.sched_getaffinity(0)))
+
     async def copy(self, items: Items, failures: Sequence[AlluxioError] = ()) -> None:
         """Copy files, `parallel` at a time; failures, earlier ones too, are raised together after the rest is done."""
         waiting = iter(items)
         failures = list(failures)
+        large = asyncio.Semaphore(self.parallel or 2 * len(os.sched_getaffinity(0)))
 
         async def worker(advance: Advance) -> None:
             for item in waiting:
                 try:
-                    await self._one(item, advance)
+                    async with large if item.length > SMALL_BYTES else contextlib.nullcontext():
+                        await self._one(item, advance)
                 except AlluxioError as error:
                     failures.append(error)
                 except OSError as error:
@@ -80,7 +90,7 @@ class Copier:
                     self.report(f"Copied {item.source} to {item.target}")
 
         with self.progress(items) as advance:
-            await asyncio.gather(*(worker(advance) for _ in range(min(self.parallel, len(items)))))
+            await asyncio.gather(*(worker(advance) for _ in range(min(self.at_once, len(items)))))
         raise_all(failures)
 
     async def _one(self, item: Item, advance: Advance) -> None:
@@ -97,10 +107,17 @@ class Copier:
         with local_path(item.source).open("rb", buffering=0) as file:
             copied_bytes = 0
             written: set[int] = set()
+            whole = await asyncio.to_thread(_small_content, file.fileno()) if 0 < item.length <= SMALL_BYTES else None
 
             async def fill(writer: AsyncFileWriter) -> None:
                 nonlocal copied_bytes
                 written.add(writer.status.file_id)
+                if whole is not None:
+                    writer.expect(len(whole))
+                    await writer.write(whole)
+                    advance(len(whole) - copied_bytes)
+                    copied_bytes = len(whole)
+                    return
                 if copied_bytes:  # a worker died
                     if not file.seekable():
                         raise InvalidArgument(
@@ -115,6 +132,7 @@ class Copier:
                     advance(len(data))
 
             wanted: dict[str, Any] = {"recursive": True, "policy": self.policy, "overwrite": self.overwrite}
+            wanted["length_bytes"] = None if whole is None else len(whole)
             writer = await self.fs.create_file(item.target, **wanted)
             async with _removed_on_failure(self.fs, item.target, written):
                 await write_whole(self.fs, writer, fill, **wanted)
@@ -126,9 +144,12 @@ class Copier:
             with contextlib.suppress(FileNotFoundError):
                 os.lstat(target)  # a name that is too long fails here, not after the last byte
             async with await self.fs.open_file(item.source) as reader:
-                with unfinished.open("xb", buffering=0) as file:
+                with unfinished.open("xb") as file:
                     while data := await reader.read(self.buffer_bytes):
-                        await asyncio.to_thread(file.write, data)
+                        if len(data) <= SMALL_BYTES:
+                            file.write(data)
+                        else:
+                            await asyncio.to_thread(file.write, data)
                         advance(len(data))
             os.replace(unfinished, target)  # noqa: PTH105 - the last step of the same file's life
         except AlluxioError:
@@ -145,6 +166,12 @@ class Copier:
             await copy_content(self.fs, reader, item.target, self.buffer_bytes, advance, **wanted)
         if self.preserve and item.status is not None:
             await take_over(self.fs, item.target, item.status)
+
+
+def _small_content(descriptor: int) -> bytes | None:
+    """Return all of a file, and keep its position; None if it is no longer small."""
+    data = os.pread(descriptor, SMALL_BYTES, 0)
+    return None if os.pread(descriptor, 1, len(data)) else data
 
 
 @contextlib.asynccontextmanager
@@ -219,8 +246,3 @@ async def take_over(fs: PathCalls, path: str, like: FileInfo) -> None:
     await fs.set_attribute(path, owner=owner or None, group=group or None, mode=like.mode)
     if like.has_extended_acl:
         await fs.set_acl(path, "REPLACE", [*like.acl, *like.default_acl])
-
-
-def parallel_default() -> int:
-    """Return the default number of files that are copied at a time: two per processor."""
-    return 2 * len(os.sched_getaffinity(0))

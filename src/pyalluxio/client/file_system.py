@@ -22,7 +22,7 @@ from collections.abc import (
     Mapping,
 )
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.connection import channel_options
@@ -130,6 +130,17 @@ class AsyncFileSystem(PathCalls):
         async with contextlib.aclosing(trees.read_many(self, paths, parallel, read_type)) as contents:
             async for content in contents:
                 yield content
+
+    async def write_many(
+        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any
+    ) -> None:
+        """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
+
+        Raises:   the first error, after the files in progress have ended; no further file is begun.
+        """
+        from pyalluxio.client import trees
+
+        await trees.write_many(self, files.items() if isinstance(files, Mapping) else files, parallel, wanted)
 
     # --- whole directories ------------------------------------------------------------------------------------------
 

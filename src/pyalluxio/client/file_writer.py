@@ -25,9 +25,11 @@ from typing import Any
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.block_writer import (
+    SMALL_BLOCK_BYTES_MAX,
     BlockWriter,
     LocalBlockWriter,
     RemoteWriter,
+    SmallBlockWriter,
     WriteLimits,
     block_command,
     ufs_file_command,
@@ -38,7 +40,7 @@ from pyalluxio.client.file_info import WorkerAddress
 from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
 from pyalluxio.client.tracebacks import end_at_caller
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, from_status
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unimplemented, from_status
 
 log = logging.getLogger(__name__)
 
@@ -129,6 +131,7 @@ class AsyncFileWriter:
         self._with_blocks = write_type != "THROUGH"
         self._with_ufs = write_type in ("CACHE_THROUGH", "THROUGH")
         self._held = bytearray()
+        self._whole = b""  # all of a small file, once it is being closed
         self._position = 0  # handed on, without what is held
         self._current: list[_OnWorker] = []
         self._current_position = 0
@@ -225,6 +228,9 @@ class AsyncFileWriter:
             await self.cancel()
             return
         try:
+            self._check_length()
+            if not self._position and len(self._held) <= min(SMALL_BLOCK_BYTES_MAX, self._block_size):
+                self._whole = bytes(self._held)
             await self._send_held()
             self._state = "closing"
             await self._commit()
@@ -233,6 +239,14 @@ class AsyncFileWriter:
             raise
         self._state = "closed"
         self._has_ended()
+
+    def _check_length(self) -> None:
+        options = self._file.options
+        if options.HasField("lengthBytes") and options.lengthBytes != self.tell():
+            raise InvalidArgument(
+                f"{self.status.path} was created with length_bytes={options.lengthBytes}, but {self.tell()} bytes were "
+                "written. It is discarded."
+            )
 
     def expect(self, size_bytes: int) -> None:
         """Reserve only what a file of this size needs; the usual 64 MB for each of many small files fill a worker."""
@@ -316,6 +330,8 @@ class AsyncFileWriter:
             used.add(address)
 
     async def _new_block_id(self) -> int:
+        if self._file.only_block_id is not None and not self._block_count:
+            return self._file.only_block_id
         created = self._file.created
         options = request_options.new_block(self._settings.defaults, created.file_id)
         return await self._context.master.new_block_id(created.path, self._block_count, options)
@@ -368,6 +384,14 @@ class AsyncFileWriter:
         channel = context.channel(address)
         tier, medium = settings.defaults.write_tier, settings.target_media
         pin = self._write_type == "ASYNC_THROUGH"
+        if self._whole and address not in context.only_streams:
+            count = context.moved.written if context.may_short_circuit(address, settings) else None
+            try:
+                return await SmallBlockWriter.put(
+                    channel, block_id, self._whole, tier=tier, medium=medium, limits=self._limits, count=count
+                )
+            except Unimplemented:
+                context.only_streams.add(address)
         if context.may_short_circuit(address, settings):
             try:
                 return await LocalBlockWriter.open(

@@ -202,27 +202,41 @@ class MasterClient:
         """
         if self.finder.is_only_one:
             return await answer
-        call = quiet_task(answer)
-        wait_s = again_s = self.suspect_after_s
+        # Nearly all answers come before the first suspicion: until then, watching costs only a timer.
+        limit = asyncio.timeout(None)
+        watches: list[asyncio.Future[None]] = []
+        timer = asyncio.get_running_loop().call_later(
+            self.suspect_after_s, lambda: watches.append(quiet_task(self._watch(search, address, limit)))
+        )
         try:
-            while not (await asyncio.wait({call}, timeout=wait_s))[0]:
-                is_still = await self.finder.is_still(address)
-                if call.done():
-                    break
+            async with limit:
+                return await answer
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            watches[0].result()
+            raise Unavailable(f"{address} did not answer {name}, and is no longer the leader.") from None
+        finally:
+            timer.cancel()
+            for watch in watches:
+                watch.cancel()
+
+    async def _watch(self, search: Search, address: str, limit: asyncio.Timeout) -> None:
+        """End a call's time as soon as another master than the one at `address` leads."""
+        again_s = self.suspect_after_s
+        try:
+            while (is_still := await self.finder.is_still(address)) is not False:
                 if is_still:
                     search.found()
                 else:
                     search.looks()
-                if is_still is False:
-                    raise Unavailable(f"{address} did not answer {name}, and is no longer the leader.")
                 again_s = min(SUSPECT_AGAIN_MAX_S, again_s * 2) if is_still else self.suspect_after_s
-                wait_s = again_s if is_still else self._chance.uniform(LOOK_AGAIN_S, 2 * LOOK_AGAIN_S)
-            return call.result()
-        finally:
-            if not call.done():
-                call.cancel()
-                # A stream may not be closed while a task is waiting for its next message.
-                await asyncio.wait({call})
+                await asyncio.sleep(again_s if is_still else self._chance.uniform(LOOK_AGAIN_S, 2 * LOOK_AGAIN_S))
+        except Exception:
+            limit.reschedule(0)
+            raise
+        search.looks()
+        limit.reschedule(0)
 
     async def _wait_or_raise(self, retry: Retry, search: Search, error: AlluxioError, address: str | None) -> None:
         search.looks()
@@ -347,10 +361,11 @@ class MasterClient:
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
         return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
 
-    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, bool]:
-        """Create an incomplete file; return its status, and whether the master heeds file ids in later calls."""
+    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, bool, int | None]:
+        """Create an incomplete file; return its status, whether the master heeds file ids, and its block if any."""
         reply = await self.call(method(FILES, "CreateFile"), pb.CreateFilePRequest(path=path, options=options))
-        return info.file_info(reply.fileInfo), reply.knowsFileIds
+        block_id = reply.onlyBlockId if reply.HasField("onlyBlockId") else None
+        return info.file_info(reply.fileInfo), reply.knowsFileIds, block_id
 
     async def new_block_id(self, path: str, block_count: int, options: Any) -> int:
         """Append a block to an incomplete file that has `block_count` of them, and return its id.

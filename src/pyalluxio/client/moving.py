@@ -57,7 +57,7 @@ async def move(fs: AsyncFileSystem, source: str, target: str, copier: Copier) ->
         raise AlluxioError(
             f"{error}\nNothing of {source} was deleted. Delete the incomplete copy, {target}, and repeat the command."
         ) from error
-    await _delete_copied(fs, plan.items, copier.parallel)
+    await _delete_copied(fs, plan.items, copier.at_once)
     try:
         directory = await fs.get_status(source)
     except NotFound:

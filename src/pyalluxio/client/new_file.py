@@ -26,12 +26,14 @@ class NewFile(NamedTuple):
     """A file that was just created, `created` being its status there, and belongs at `path`.
 
     knows_ids  the master looks at the file's id, so that calls for it never reach another file at the path
+    only_block_id  the master has added this block, with the length in the options
     """
 
     created: FileInfo
     path: str
     options: Any
     knows_ids: bool
+    only_block_id: int | None = None
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -41,19 +43,19 @@ class NewFile(NamedTuple):
         """
         creation = asyncio.ensure_future(context.master.create_file(path, options))
         try:
-            created, knows_ids = await asyncio.shield(creation)
+            created, knows_ids, block_id = await asyncio.shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise
-        return cls(created, path, options, knows_ids)
+        return cls(created, path, options, knows_ids, block_id)
 
     @classmethod
     async def _undo(
-        cls, context: Context, path: str, options: Any, creation: asyncio.Future[tuple[FileInfo, bool]]
+        cls, context: Context, path: str, options: Any, creation: asyncio.Future[tuple[FileInfo, bool, int | None]]
     ) -> None:
         try:
             async with asyncio.timeout(CREATED_WITHIN_S):
-                created, knows_ids = await creation
+                created, knows_ids, _ = await creation
         except (AlluxioError, TimeoutError):
             return
         await cls(created, path, options, knows_ids).remove(context)

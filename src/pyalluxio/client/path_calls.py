@@ -570,6 +570,7 @@ class PathCalls:
         policy: Policy | None = None,
         avoid: Collection[WorkerAddress] = (),
         hidden: bool = False,
+        length_bytes: int | None = None,
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
@@ -578,6 +579,7 @@ class PathCalls:
         avoid:       workers that must not store any of it.
         overwrite:   an existing file stays readable until the new one is complete.
         hidden:      the path does not exist until the file is complete. Official masters do not support this.
+        length_bytes:  exactly so many will be written; a small file then needs half as many commits.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
         """
         from pyalluxio.client.file_writer import AsyncFileWriter
@@ -603,6 +605,8 @@ class PathCalls:
             xattr=xattr,
             hidden=hidden,
         )
+        if length_bytes is not None:
+            wanted.lengthBytes = length_bytes
         async with self._naming_files_on_the_way(path):
             try:
                 file = await NewFile.create(self._context, path, wanted)
@@ -644,4 +648,5 @@ class PathCalls:
             await writer.write(view)
 
         view = memoryview(data).cast("B")
+        wanted["length_bytes"] = len(view)
         await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)

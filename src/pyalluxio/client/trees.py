@@ -1,4 +1,4 @@
-"""Whole directories at once: walking, finding, copying, and reading many files."""
+"""Whole directories at once: walking, finding, copying, and reading or writing many files."""
 
 # ruff: noqa: ASYNC240 - one look at a local path may block.
 
@@ -18,7 +18,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.copy_items import Items
 from pyalluxio.client.copy_plan import Plan
 from pyalluxio.client.copying import Advance, Copier
-from pyalluxio.errors import InvalidPath, IsDirectory, NotDirectory, NotFound
+from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.client.path_calls import PathCalls, StrPath
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 Progress = Callable[[int, int], object]
 
 ANY_DEPTH = "**"
+PORTION_FILES, PORTION_BYTES = 1000, 64 << 20
 
 
 async def walk(fs: PathCalls, top: str) -> AsyncIterator[tuple[str, list[str], list[str]]]:
@@ -193,3 +194,45 @@ async def read_many(
         for task in reading:
             task.cancel()
         await asyncio.gather(*reading, return_exceptions=True)
+
+
+async def write_many(
+    fs: PathCalls, files: Iterable[tuple[StrPath, Any]], parallel: int, wanted: dict[str, Any]
+) -> None:
+    """Create files; see `AsyncFileSystem.write_many`."""
+    if parallel < 1:
+        raise InvalidArgument(f"Cannot write {parallel} files at a time; the minimum is 1.")
+    waiting = iter(files)
+    failures: list[Exception] = []
+
+    async def in_turn() -> None:
+        try:
+            while not failures and (file := next(waiting, None)) is not None:
+                await fs.write_bytes(file[0], _own(file[1]), **wanted)
+        except Exception as error:
+            failures.append(error)
+
+    async with asyncio.TaskGroup() as writers:
+        for _ in range(parallel):
+            writers.create_task(in_turn())
+    if failures:
+        raise failures[0]
+
+
+def _own(data: Any) -> bytes:
+    """Return content that stays as it is while its producer fills the same buffer for the next file."""
+    return data if isinstance(data, bytes) else memoryview(data).tobytes()
+
+
+def in_portions(files: Iterable[tuple[StrPath, Any]]) -> Iterator[list[tuple[StrPath, Any]]]:
+    """Yield files in lists of a bounded size."""
+    portion: list[tuple[StrPath, Any]] = []
+    size_bytes = 0
+    for path, data in files:
+        content = _own(data)
+        portion.append((path, content))
+        size_bytes += len(content)
+        if len(portion) == PORTION_FILES or size_bytes >= PORTION_BYTES:
+            yield portion
+            portion, size_bytes = [], 0
+    yield portion

@@ -65,7 +65,7 @@ from pyalluxio.worker.persist import Persister
 from pyalluxio.worker.pins import PinList
 from pyalluxio.worker.read_stream import ReadStreams
 from pyalluxio.worker.reporting import Reporting
-from pyalluxio.worker.service import SERVICE, BlockWorkerService
+from pyalluxio.worker.service import SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.storage_check import StorageCheck
@@ -208,6 +208,7 @@ async def _serve(conf: Configuration) -> None:
         on_exit.push_async_callback(copies.close)
         own_handlers = [
             *handlers_of(SERVICE, service),
+            *handlers_of(SMALL_BLOCKS, service),
             *handlers_of(process_service.SERVICE, process),
             *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
         ]

@@ -18,6 +18,7 @@ from pyalluxio.worker.stream_calls import MIGRATE, check_block_id
 from pyalluxio.worker.write_stream import WriteStreams
 
 SERVICE = "alluxio.grpc.block.BlockWorker"
+SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
 
 
 class BlockWorkerService:
@@ -27,6 +28,7 @@ class BlockWorkerService:
     # The parts handle these directly.
     read_block: Callable[..., Any]
     write_block: Callable[..., Any]
+    put_block: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
     cache: Callable[..., Any]
@@ -46,6 +48,7 @@ class BlockWorkerService:
         self._metrics = metrics
         self.read_block = reads.read_block
         self.write_block = writes.write_block
+        self.put_block = writes.put_block
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block
         self.cache = cache_requests.cache

@@ -28,6 +28,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.wire.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.local_blocks import BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -63,7 +64,7 @@ class Target(Protocol):
 
 
 class WriteStreams:
-    """Handles WriteBlock."""
+    """Handles WriteBlock and PutBlock."""
 
     def __init__(
         self,
@@ -118,6 +119,27 @@ class WriteStreams:
             self._metrics.active_writes -= 1
             if target is not None:
                 await target.discard()
+
+    async def put_block(self, request: Any, call: Any) -> Any:
+        """Write and commit a block that has arrived in one message."""
+        if not request.HasField("id") or not request.data:
+            raise InvalidArgument("PutBlock needs the id of a block, and at least one byte.")
+        check_block_id(request.id, "PutBlock")
+        data = memoryview(request.data)
+        command = pb.WriteRequestCommand(
+            id=request.id, tier=request.tier, medium_type=request.mediumType, space_to_reserve=len(data)
+        )
+        target = _LocalBlock(self._blocks, await self._create(command), self._commit)
+        self._metrics.active_writes += 1
+        try:
+            await target.write(data)
+            if not request.isLocal:
+                self._metrics.add(counters.BYTES_WRITTEN_REMOTE, len(data))
+            await target.commit()
+        finally:
+            self._metrics.active_writes -= 1
+            await target.discard()
+        return PutBlockResponse()
 
     async def _open(self, command: Any) -> Target:
         if command.type == pb.UFS_FILE:

@@ -33,15 +33,13 @@ def command(invocation: Invocation, words: tuple[str, ...], threads: int | None,
 
         from pyalluxio.cli.fs.copy_output import progress, report
         from pyalluxio.client.copy_plan import Plan
-        from pyalluxio.client.copying import Copier, parallel_default
+        from pyalluxio.client.copying import Copier
         from pyalluxio.client.local_names import local_path
         from pyalluxio.client.policy import policy_named
 
         name = fs.configuration.text("alluxio.user.file.copyfromlocal.block.location.policy.class")
         policy = policy_named(name, random.Random())
-        copier = Copier(
-            fs, threads or parallel_default(), buffer_bytes, policy=policy, report=report, progress=progress
-        )
+        copier = Copier(fs, threads, buffer_bytes, policy=policy, report=report, progress=progress)
         plan = Plan(fs, is_literal=is_literal(), report=report)
         await plan.from_local(local_path(words[0]), target)
         await plan.carry_out(copier)

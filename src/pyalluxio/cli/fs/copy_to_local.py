@@ -33,12 +33,12 @@ def command(invocation: Invocation, words: tuple[str, ...], threads: int | None,
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.copy_output import progress, report
         from pyalluxio.client.copy_plan import Plan
-        from pyalluxio.client.copying import Copier, parallel_default
+        from pyalluxio.client.copying import Copier
         from pyalluxio.client.local_names import local_path
 
         plan = Plan(fs, is_literal=is_literal(), report=report)
         await plan.to_local(words[0], local_path(words[1]))
-        copier = Copier(fs, threads or parallel_default(), buffer_bytes, report=report, progress=progress)
+        copier = Copier(fs, threads, buffer_bytes, report=report, progress=progress)
         await plan.carry_out(copier)
 
     return run(invocation, words[:1], work)

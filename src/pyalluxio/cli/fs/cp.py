@@ -57,11 +57,11 @@ def command(
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.copy_output import copied, progress, report_of
         from pyalluxio.client.copy_plan import Plan
-        from pyalluxio.client.copying import Copier, parallel_default
+        from pyalluxio.client.copying import Copier
         from pyalluxio.client.local_names import local_path
 
         report = report_of(form)
-        copier = Copier(fs, threads or parallel_default(), buffer_bytes, preserve, report=report, progress=progress)
+        copier = Copier(fs, threads, buffer_bytes, preserve, report=report, progress=progress)
         plan = Plan(fs, preserve, is_literal=is_literal(), report=report)
         is_from_local, is_to_local = (word.startswith(LOCAL_SCHEME) for word in words)
         if is_from_local and is_to_local:

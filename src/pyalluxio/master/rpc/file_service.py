@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from functools import partial
 from typing import Any
 
 from pyalluxio import path as paths
@@ -17,8 +18,8 @@ from pyalluxio.master.namespace.renames import rename
 from pyalluxio.master.namespace.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.namespace.unlisted_files import UnlistedFiles
-from pyalluxio.master.ops import complete_file, create_file, get_new_block_id, hidden_files
-from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops import complete_file, create_file, create_small_file, get_new_block_id, hidden_files
+from pyalluxio.master.ops.changes import Operation, Planned, may_need_storage
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.rpc import file_requests as requests
@@ -72,28 +73,33 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_only_here = wanted.overwrite and await self._is_only_here(call.user, wanted)
         is_hidden = request.options.hiddenUntilComplete
         if is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
-            renews = request.options.renewsWhileOpen
-            info = await self._create_beside(call.user, wanted, renews=renews, is_hidden=is_hidden)
+            info, block_id = await self._create_beside(call.user, wanted, request.options)
         else:
-            info = await self._master.change(call.user, wanted)
+            info, block_id = await self._create(call.user, wanted, request.options.lengthBytes)
         if wanted.overwrite and not is_only_here:
             self._master.published.overwrite(info.file_id)
             if not wanted.write_type.is_through:
                 self._overwritten.look(wanted.path, info.file_id)
         self._writers.created(info.path, call)
         self._metadata.absent.forget(wanted.path)
-        return messages.CreateFilePResponse(fileInfo=file_info_message(info), knowsFileIds=True)
+        return messages.CreateFilePResponse(fileInfo=file_info_message(info), knowsFileIds=True, onlyBlockId=block_id)
 
-    async def _create_beside(self, user: str, wanted: CreateFileRequest, *, renews: bool, is_hidden: bool) -> FileInfo:
+    async def _create(self, user: str, wanted: CreateFileRequest, length_bytes: int) -> tuple[FileInfo, int | None]:
+        """Create a file; return its status, and its only block if it has got one."""
+        if not length_bytes or may_need_storage(wanted):
+            return await self._master.change(user, wanted), None
+        run = partial(create_small_file.run, request=wanted, length_bytes=length_bytes)
+        return await self._master.write(user, run, (wanted.path,))
+
+    async def _create_beside(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
         """Create a file without changing an existing one at its path; the status has the path where it was created."""
-        operation_id = wanted.operation_id
+        operation_id, renews, is_hidden = wanted.operation_id, options.renewsWhileOpen, options.hiddenUntilComplete
         number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
         for attempt in range(1, CREATIONS_MAX + 1):
             with self._master.view(user) as context:
                 chosen = create_file.beside(context, wanted, number, renews=renews, is_hidden=is_hidden)
             try:
-                info: FileInfo = await self._master.change(user, chosen)
-                return info
+                return await self._create(user, chosen, options.lengthBytes)
             except FileAlreadyExists:
                 if chosen.path != wanted.path or chosen.overwrite or attempt == CREATIONS_MAX:
                     raise

@@ -29,6 +29,8 @@ class Feature(Enum):
     # An official master cannot begin to lead with them: it exits.
     SYNC_POINTS = (1, "sync points in other under storages than HDFS")
     JOBS = (2, "jobs of every kind, with their progress")
+    # An older leader would not name that block when the call is repeated, and the writer would ask for a second one.
+    SMALL_FILES = (2, "a small file gets its block when it is created")
 
     @property
     def level(self) -> int:

@@ -1,0 +1,127 @@
+"""How long small calls of the Python client take on three masters, beside the least that a replicated write can take.
+
+    python bench/small_calls.py [--calls 500] [--files 10000] [-D NAME=VALUE]
+
+The yardstick appends 200 bytes to three files in three processes, over plain sockets, and waits for its own disk and
+one other. Medians; run it on an otherwise idle machine. The worker's tier is in memory. `-D` sets a property of the
+masters.
+"""
+
+from __future__ import annotations
+
+import argparse
+import multiprocessing
+import os
+import select
+import socket
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import redirect_stdout, suppress
+from io import StringIO
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from tests.e2e import quorum
+from tests.e2e.cluster import Cluster
+from tests.waiting import wait_until
+
+RECORD = bytes(200)
+CONTENT = os.urandom(4096)
+
+
+def median_ms(call: Callable[[int], object], count: int) -> float:
+    times = []
+    for number in range(count):
+        began_s = time.perf_counter()
+        call(number)
+        times.append(time.perf_counter() - began_s)
+    return 1000 * statistics.median(times)
+
+
+def follow(address: tuple[str, int], log: Path) -> None:
+    with socket.create_connection(address) as leader, log.open("ab", buffering=0) as file, suppress(ConnectionError):
+        leader.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        while data := leader.recv(len(RECORD), socket.MSG_WAITALL):
+            file.write(data)
+            os.fdatasync(file)
+            leader.sendall(b".")
+
+
+def yardstick_ms(folder: Path, count: int) -> float:
+    with socket.create_server(("127.0.0.1", 0)) as port, (folder / "log").open("ab", buffering=0) as file:
+        followers = [multiprocessing.Process(target=follow, args=(port.getsockname(), folder / name)) for name in "ab"]
+        for follower in followers:
+            follower.start()
+        answered = {port.accept()[0]: 0 for _ in followers}
+        for peer in answered:
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+        def commit(number: int) -> None:
+            for peer in answered:
+                peer.sendall(RECORD)
+            file.write(RECORD)
+            os.fdatasync(file)
+            while max(answered.values()) <= number:
+                for peer in select.select(answered, [], [], 10)[0]:
+                    answered[peer] += len(peer.recv(4096))
+
+        try:
+            return median_ms(commit, count)
+        finally:
+            for peer in answered:
+                peer.close()
+
+
+def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int) -> list[str]:
+    rows = [f"| yardstick | {yardstick:.2f} ms | 1 |"]
+    with cluster.file_system() as fs:
+
+        def row(name: str, call: Callable[[int], object]) -> None:
+            took_ms = median_ms(call, calls)
+            rows.append(f"| {name} | {took_ms:.2f} ms | {took_ms / yardstick:.1f} |")
+
+        def once(name: str, call: Callable[[], object]) -> None:
+            rows.append(f"| {name} | {median_ms(lambda _: call(), 1) / 1000:.1f} s | |")
+
+        def until_persisted() -> None:
+            wait_until(lambda: all(file.is_persisted for file in fs.find("/")), 600, "persisting")
+
+        for name in ("/few", "/many"):
+            fs.create_directory(name)
+        row("status", lambda number: fs.get_status("/few"))
+        row("mkdir", lambda number: fs.create_directory(f"/few/d{number}"))
+        row("write 4 kB", lambda number: fs.write_bytes(f"/few/{number}", CONTENT))
+        until_persisted()
+        row("read 4 kB", lambda number: fs.read_bytes(f"/few/{number}"))
+        files = {f"/many/{number}": CONTENT for number in range(file_count)}
+        once(f"write_many, {file_count:,} files", lambda: fs.write_many(files))
+        once("then, until all are persisted", until_persisted)
+        once(f"read_many, {file_count:,} files", lambda: list(fs.read_many(files)))
+    return rows
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--calls", type=int, default=500)
+    parser.add_argument("--files", type=int, default=10_000)
+    parser.add_argument("-D", action="append", default=[], dest="properties")
+    arguments = parser.parse_args()
+    properties = dict(each.split("=", 1) for each in arguments.properties)
+    with tempfile.TemporaryDirectory() as home, tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+        yardstick = yardstick_ms(Path(home), 4 * arguments.calls)
+        with redirect_stdout(StringIO()), quorum.running(Path(home), properties=properties) as masters:
+            cluster = Cluster(Path(memory), masters.client, masters.masters[0])
+            worker = cluster.add_worker()
+            try:
+                rows = measure(cluster, yardstick, arguments.calls, arguments.files)
+            finally:
+                worker.stop()
+    print("\n".join(["| call | time | in yardsticks |", "| --- | --- | --- |", *rows]))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,23 @@
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Optional as _Optional
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class PutBlockRequest(_message.Message):
+    __slots__ = ("id", "tier", "mediumType", "data", "isLocal")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    TIER_FIELD_NUMBER: _ClassVar[int]
+    MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    ISLOCAL_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    tier: int
+    mediumType: str
+    data: bytes
+    isLocal: bool
+    def __init__(self, id: _Optional[int] = ..., tier: _Optional[int] = ..., mediumType: _Optional[str] = ..., data: _Optional[bytes] = ..., isLocal: _Optional[bool] = ...) -> None: ...
+
+class PutBlockResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -1,0 +1,45 @@
+"""A file that gets its block when it is created."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from pyalluxio.master.state import features
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from tests.unit.master.master_harness import Disk, Harness
+
+
+async def create(cluster: Harness, operation: int, length_bytes: int = 5) -> Any:
+    options = messages.CreateFilePOptions(
+        blockSizeBytes=10, replicationMax=-1, writeType="MUST_CACHE", lengthBytes=length_bytes
+    )
+    options.commonOptions.operationId.mostSignificantBits = operation
+    options.commonOptions.operationId.leastSignificantBits = operation
+    return await cluster.call("create_file", messages.CreateFilePRequest(path="/f", options=options))
+
+
+async def test_a_repeated_call_gets_its_own_block_and_never_another() -> None:
+    """After a fail-over, a writer would add a second block, or write into that of the file that replaced its own."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        block_id = (await create(cluster, 1)).onlyBlockId
+    async with disk.master() as cluster:
+        again = await create(cluster, 1)
+        assert [again.onlyBlockId] == list(again.fileInfo.blockIds) == [block_id]
+        await cluster.call("remove", messages.DeletePRequest(path="/f"))
+        assert cluster.master.block_master.metadata.block_length(block_id) is None
+        assert (await create(cluster, 2)).onlyBlockId not in (0, block_id)
+        assert not (await create(cluster, 1)).HasField("onlyBlockId")
+    disk.check()
+
+
+@pytest.mark.parametrize(("length_bytes", "is_on"), [(-1, True), (0, True), (10, True), (11, True), (5, False)])
+async def test_other_files_get_their_blocks_later(
+    monkeypatch: pytest.MonkeyPatch, length_bytes: int, is_on: bool
+) -> None:
+    async with Disk().master() as cluster:
+        monkeypatch.setattr(features, "is_on", lambda *_: is_on)
+        assert not (await create(cluster, 1, length_bytes)).HasField("onlyBlockId")
+        assert not (await cluster.status("/f")).blockIds
