@@ -43,7 +43,7 @@ CHANGED = "Thu, 01 Jan 2026 00:00:00 GMT"
 
 
 class Folder(Struct, frozen=True):
-    """Objects `name/dNNN/fNNNNNN` of one size, a thousand in each `dNNN`.
+    """Objects `name/dNNN/fNNNNNN` of one size, `per_directory` in each `dNNN`.
 
     archived_count  so many of them, the first ones, cannot be read, as if they were in an archive
     """
@@ -52,10 +52,11 @@ class Folder(Struct, frozen=True):
     count: int
     size_bytes: int
     archived_count: int = 0
+    per_directory: int = 1000
 
     def names(self) -> Iterator[str]:
         for number in range(self.count):
-            yield f"{self.name}/d{number // 1000:03}/f{number:06}"
+            yield f"{self.name}/d{number // self.per_directory:03}/f{number:06}"
 
 
 class Counts(Struct):
@@ -117,12 +118,15 @@ class GeneratedBucket:
 
 
 @contextmanager
-def generated_bucket(folders: Sequence[Folder], bytes_per_s: int = 0) -> Iterator[GeneratedBucket]:
+def generated_bucket(
+    folders: Sequence[Folder], bytes_per_s: int = 0, first_byte_s: float = 0
+) -> Iterator[GeneratedBucket]:
     """Run the service on a free port of 127.0.0.1.
 
     bytes_per_s  the speed of each connection; 0: unlimited
+    first_byte_s  the wait before each reply about an object
     """
-    arguments = json.dumps([bytes_per_s, [list(msgspec.structs.astuple(each)) for each in folders]])
+    arguments = json.dumps([bytes_per_s, first_byte_s, [list(msgspec.structs.astuple(each)) for each in folders]])
     root = Path(__file__).resolve().parents[1]
     process = subprocess.Popen(
         [sys.executable, "-m", "tests.generated_bucket", arguments], cwd=root, stdout=subprocess.PIPE
@@ -139,7 +143,8 @@ def generated_bucket(folders: Sequence[Folder], bytes_per_s: int = 0) -> Iterato
 class _Service:
     """The objects, sorted by key, and one thread for each connection."""
 
-    def __init__(self, folders: Sequence[Folder], bytes_per_s: int) -> None:
+    def __init__(self, folders: Sequence[Folder], bytes_per_s: int, first_byte_s: float) -> None:
+        self._first_byte_s = first_byte_s
         sizes = [(key, folder.size_bytes) for folder in folders for key in folder.names()]
         sizes.sort()
         self._keys = [key for key, _ in sizes]
@@ -248,6 +253,7 @@ class _Service:
     # --- objects -------------------------------------------------------------------------------------------------
 
     def _object(self, client: socket.socket, method: str, key: str, wanted: str) -> None:
+        self._never.wait(self._first_byte_s)
         size = self._sizes[key]
         begin, end = 0, size
         if wanted:
@@ -311,8 +317,8 @@ def _tag(key: str) -> str:
 
 
 def main() -> None:
-    bytes_per_s, folders = json.loads(sys.argv[1])
-    service = _Service([Folder(*each) for each in folders], bytes_per_s)
+    bytes_per_s, first_byte_s, folders = json.loads(sys.argv[1])
+    service = _Service([Folder(*each) for each in folders], bytes_per_s, first_byte_s)
     with socket.create_server(("127.0.0.1", 0), backlog=256) as listener:
         print(listener.getsockname()[1], flush=True)
         while True:

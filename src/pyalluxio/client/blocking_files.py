@@ -6,7 +6,7 @@ import io
 from typing import TYPE_CHECKING, Any, Self
 
 from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
-from pyalluxio.client.new_bytes import blank
+from pyalluxio.client.new_bytes import blank, writable_view
 from pyalluxio.client.new_text import NewText
 from pyalluxio.client.tracebacks import cut, end_at_caller
 from pyalluxio.errors import AlluxioError, InvalidArgument
@@ -50,7 +50,7 @@ class FileReader(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int:
         """Fill `buffer`; fewer bytes come at the end of the file only."""
-        view = memoryview(buffer).cast("B")
+        view = writable_view(buffer)
         try:
             count = self._core.read_now(view) if view else None
             return count if count is not None else self._session.run(self._core.readinto(view))
@@ -75,6 +75,12 @@ class FileReader(io.RawIOBase):
         except AlluxioError as error:
             cut(error)
             raise
+
+    def pread_into(self, offset: int, buffer: Any) -> int:
+        """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. The position stays."""
+        view = writable_view(buffer)
+        count = self._core.pread_now(offset, view) if view else None
+        return count if count is not None else self._session.run(self._core.pread_into(offset, view))
 
     def close(self) -> None:
         if not self.closed:
@@ -193,6 +199,10 @@ class BufferedFile(io.BufferedReader):
         except AlluxioError as error:
             cut(error)
             raise
+
+    def pread_into(self, offset: int, buffer: Any) -> int:
+        """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. The position stays."""
+        return self.raw.pread_into(offset, buffer)  # type: ignore[attr-defined, no-any-return]
 
 
 @end_at_caller

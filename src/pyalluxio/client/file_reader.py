@@ -24,7 +24,7 @@ from pyalluxio.client.block_reader import (
 )
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
-from pyalluxio.client.new_bytes import blank
+from pyalluxio.client.new_bytes import blank, writable_view
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
 from pyalluxio.client.retry import Retry
@@ -96,6 +96,8 @@ class AsyncFileReader:
         self._failed: set[WorkerAddress] = set()
         self._worker_error: AlluxioError | None = None
         self._stream: _BlockStream | None = None
+        self._ahead: _BlockStream | None = None  # of the next block
+        self._read_through_to = -1  # the end of the last block that was streamed as a whole
         self._local: OrderedDict[int, LocalBlockReader] = OrderedDict()
         self._not_local: set[int] = set()  # numbers of blocks for which `open_at` found no file
         self._cache_requested: set[int] = set()
@@ -150,7 +152,7 @@ class AsyncFileReader:
 
     async def readinto(self, buffer: Any) -> int:
         """Fill `buffer` from the position; return the number of bytes read, less than its size only at the end."""
-        view = memoryview(buffer).cast("B")
+        view = writable_view(buffer)
         return await self._in_order(lambda: self._fill(view[: max(0, self.length - self._position)]))
 
     async def chunks(self) -> AsyncIterator[memoryview]:
@@ -167,6 +169,13 @@ class AsyncFileReader:
         if offset < 0 or count < 0:
             raise InvalidArgument(f"Cannot read {count} bytes at {offset}: both must be 0 or more.")
         return await self._begin(lambda: self._pread(offset, count), is_in_any_version=offset == 0)
+
+    async def pread_into(self, offset: int, buffer: Any) -> int:
+        """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. Otherwise as `pread`."""
+        if offset < 0:
+            raise InvalidArgument(f"Cannot read at {offset}: positions begin at 0.")
+        view = writable_view(buffer)
+        return await self._begin(lambda: self._pread_into(offset, view), is_in_any_version=offset == 0)
 
     async def read_end(self, count: int, skipped: int = 0) -> bytes:
         """Return the `count` bytes before the last `skipped` ones; the first ones of a shorter file. As `pread`."""
@@ -225,6 +234,7 @@ class AsyncFileReader:
         await self._drop_all()
 
     async def _drop_all(self) -> None:
+        self._drop_ahead()
         await self._drop_stream()
         while self._local:
             await self._local.popitem()[1].close()
@@ -322,6 +332,8 @@ class AsyncFileReader:
             try:
                 if self._stream is not None and self._stream.position != self._position:
                     await self._drop_stream()
+                if self._stream is None and self._ahead is not None:
+                    await self._use_ahead()
                 if self._stream is None:
                     opened = self._local_at(self._position)
                     if opened is not None:
@@ -342,6 +354,8 @@ class AsyncFileReader:
                         await self._forget_local(self._position // self.status.block_size_bytes)
                         raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
                     self._stream = await self._open_stream(source, block, start, block.length - start)
+                    if size_max > block.length - start or self._position == self._read_through_to:
+                        await self._open_ahead(block)
                 source = self._stream.source
                 if not self._stream.pending:
                     with self._waiting(source):
@@ -362,11 +376,37 @@ class AsyncFileReader:
         channel = self._context.channel(source.address)
         with self._waiting(source):
             reader = await RemoteBlockReader.open(channel, what, self._settings.read_timeout_s)
-        return _BlockStream(reader, source, block, self._position, length, starts_at_zero=start == 0)
+        return _BlockStream(reader, source, block, block.offset + start, length, starts_at_zero=start == 0)
+
+    async def _open_ahead(self, current: BlockInfo) -> None:
+        """Request the next block if it is only in a distant storage, so that a worker fetches it meanwhile."""
+        position = current.offset + current.length
+        if position >= self.length or "://" not in self.status.ufs_path.removeprefix("file://"):
+            return
+        with suppress(AlluxioError):  # the read of that block fails over, waits, or raises the error
+            block, _ = self._block_at(position)
+            source = await self._source(block)
+            if source.kind is SourceKind.UFS:
+                self._ahead = await self._open_stream(source, block, 0, block.length)
+
+    async def _use_ahead(self) -> None:
+        """Continue with the stream that was requested ahead, unless the position is another one by now."""
+        if self._ahead is None or self._ahead.position != self._position:
+            self._drop_ahead()
+            return
+        self._stream, self._ahead = self._ahead, None
+        await self._open_ahead(self._stream.block)
+
+    def _drop_ahead(self) -> None:
+        if self._ahead is not None:
+            self._ahead.reader.cancel()
+            self._ahead = None
 
     async def _drop_stream(self) -> None:
         stream, self._stream = self._stream, None
         if stream is not None:
+            if stream.starts_at_zero and stream.is_done:
+                self._read_through_to = stream.position
             await stream.reader.close()
             self._request_cache(stream.block, stream.source, was_read_through=stream.starts_at_zero and stream.is_done)
 
@@ -392,13 +432,17 @@ class AsyncFileReader:
         count = max(0, min(count, self.length - offset))
         content = blank(count)
         with content.getbuffer() as view:
-            done = 0
-            while done < count:
-                block, start = self._block_at(offset + done)
-                size = min(count - done, block.length - start)
-                await self._pread_block(block, start, view[done : done + size])
-                done += size
+            await self._pread_into(offset, view)
         return content.getvalue()
+
+    async def _pread_into(self, offset: int, view: memoryview) -> int:
+        count, done = min(len(view), self.length - offset), 0
+        while done < count:
+            block, start = self._block_at(offset + done)
+            size = min(count - done, block.length - start)
+            await self._pread_block(block, start, view[done : done + size])
+            done += size
+        return done
 
     async def _pread_block(self, block: BlockInfo, start: int, view: memoryview) -> None:
         retry = self._retry()

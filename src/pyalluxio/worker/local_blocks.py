@@ -161,6 +161,10 @@ class LocalBlocks:
     def disk(self, location: Location) -> Disk:
         return self._disks[location]
 
+    def disk_of_temporary(self, session_id: SessionId, block_id: BlockId) -> Disk:
+        """Return the disk of a block that `create` began."""
+        return self._disks[self._temporary(session_id, block_id).location]
+
     def post_to(self, path: str, function: Callable[[], None]) -> None:
         """Run a function on the disk of a directory, unless it is lost, without waiting for it."""
         for location, disk in self._disks.items():

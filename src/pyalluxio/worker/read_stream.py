@@ -7,7 +7,8 @@ Rules of the stream (client = official or Python):
    here, the window holds the rest, so a client that stops reading holds back its own stream only.
 3. A client may half-close early: the stream then ends with OK and the block is unlocked.
 4. A block that is not here is read from the under storage and, if it is read from its start without a gap, cached at
-   the same time. The copy is committed before the stream ends, so that the next read finds it.
+   the same time. The copy is committed before the stream ends, so that the next read finds it. Readers of a whole
+   block in a bucket share one `shared_fetch`.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.local_blocks import BlockReader, BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.shared_fetch import Follower, SharedFetches, StoredBlock
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.stream_calls import MIGRATE, check_block_id, for_stream, new_session
 from pyalluxio.worker.ufs_blocks import UfsBlockReader, UfsBlocks
@@ -50,6 +52,7 @@ class ReadStreams:
         self._commit = commit
         self._metrics = metrics
         self._chunk_bytes_max = chunk_bytes_max
+        self._fetches = SharedFetches(blocks, ufs_blocks, commit, metrics)
 
     async def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
         first = await anext(aiter(requests), None)
@@ -79,7 +82,7 @@ class ReadStreams:
             if client_is_done is not None:
                 client_is_done.cancel()
 
-    async def _open(self, request: Any) -> _LocalBlock | _UfsBlock:
+    async def _open(self, request: Any) -> _LocalBlock | _UfsBlock | Follower:
         """Return the source of the requested bytes."""
         block_id = BlockId(request.block_id)
         if request.promote:
@@ -95,10 +98,13 @@ class ReadStreams:
         if begin >= end:
             return _UfsBlock(None, None, 0, self._metrics)  # nothing to read, as for a block that is here
         ufs_path, offset_in_file = ("", 0) if options.block_in_ufs_tier else (options.ufs_path, options.offset_in_file)
+        is_copied = begin == 0 and end == options.block_size and not options.no_cache
+        if is_copied and ufs_path and await self._ufs_blocks.is_bucket(options.mountId):
+            return self._fetches.follow(StoredBlock(block_id, options.mountId, ufs_path, offset_in_file, end))
         source = await self._ufs_blocks.open(block_id, options.mountId, ufs_path, offset_in_file + begin, end - begin)
         copy = None
         try:
-            if begin == 0 and end == options.block_size and not options.no_cache:
+            if is_copied:
                 copy = await self._begin_copy(block_id, options.block_size)
         except BaseException:
             await source.close()

@@ -22,6 +22,10 @@ class UfsBlocks:
         self._mounts = mounts
         self._files = files
 
+    async def is_bucket(self, mount_id: int) -> bool:
+        """Return whether a mount is an object store, which limits the speed of each connection."""
+        return (await self._mounts.get(mount_id)).ufs.is_object_store
+
     async def open(
         self, block_id: BlockId, mount_id: int, ufs_path: str, offset_in_file: int, length: int
     ) -> UfsBlockReader:
@@ -71,6 +75,7 @@ class UfsBlockReader:
         opened_at_s: float,
     ) -> None:
         self.mount_uri = mount_uri
+        self.version = (source.file_bytes, source.content_hash)
         self._files = files
         self._checked = checked
         self._source = source

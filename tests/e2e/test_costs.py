@@ -1,0 +1,150 @@
+"""What calls cost on three masters, in counts that do not depend on the machine; and the calls for many files."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import urllib.request
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.client.block_reader import RemoteBlockReader
+from pyalluxio.errors import AlreadyExists, InvalidArgument
+from pyalluxio.wire.channel import Channel
+from tests.e2e import quorum
+from tests.e2e.cluster import HOST, Cluster
+from tests.generated_bucket import Folder, content, generated_bucket
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.e2e
+
+CALLS = 50
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three masters, of which `master` leads, and a worker."""
+    folder = tmp_path_factory.mktemp("costs")
+    with quorum.running(folder) as masters:
+        defaults = {"alluxio.user.file.writetype.default": "MUST_CACHE"}  # persisting has commits of its own
+        cluster = Cluster(folder, masters.client | defaults, asyncio.run(masters.leader()))
+        worker = cluster.add_worker()
+        try:
+            wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
+            yield cluster
+        finally:
+            worker.stop()
+
+
+@pytest.fixture(scope="module")
+def fs(served: Cluster) -> Iterator[FileSystem]:
+    with served.file_system() as files:
+        files.write_bytes("/small", bytes(4096))
+        yield files
+
+
+def metric(served: Cluster, name: str) -> float:
+    port = served.master.properties["alluxio.master.web.port"]
+    with urllib.request.urlopen(f"http://{HOST}:{port}/metrics/prometheus/", timeout=30) as page:
+        return float(re.findall(rf"^{name} (\S+)", page.read().decode(), re.MULTILINE)[0])
+
+
+def test_masters_use_direct_links(served: Cluster) -> None:
+    """Without them everything still works, so no other test would notice."""
+    wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
+
+
+@pytest.mark.parametrize(
+    ("call", "commits", "requests"),
+    [
+        pytest.param(lambda fs, n: fs.create_directory(f"/d{n}"), 1, "CreateDirectory", id="mkdir"),
+        pytest.param(lambda fs, n: fs.write_bytes(f"/f{n}", b"x"), 2, "CreateFile PutBlock CompleteFile", id="write"),
+        pytest.param(lambda fs, n: fs.read_bytes("/small"), 0, "GetStatus", id="read"),
+        pytest.param(
+            lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),
+            2,
+            "CreateFile CreateLocalBlock CompleteFile",
+            id="block",
+        ),
+    ],
+)
+def test_commits_and_round_trips(
+    served: Cluster,
+    fs: FileSystem,
+    monkeypatch: pytest.MonkeyPatch,
+    call: Callable[[FileSystem, int], object],
+    commits: int,
+    requests: str,
+) -> None:
+    """Rounded, since masters and clients also have work of their own now and then."""
+    sent: Counter[str] = Counter()
+    stub = Channel._stub
+    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([rpc.name]) or stub(self, rpc))
+    before = metric(served, "alluxio_journal_commit_seconds_count")
+    for number in range(CALLS):
+        call(fs, number)
+    assert round((metric(served, "alluxio_journal_commit_seconds_count") - before) / CALLS) == commits
+    assert +Counter({name: round(count / CALLS) for name, count in sent.items()}) == Counter(requests.split())
+
+
+@pytest.mark.parametrize("data", [b"", b"ab", b"abcd"])
+def test_a_file_of_another_length_than_announced_is_discarded(fs: FileSystem, data: bytes) -> None:
+    """The master has recorded the length, and would complete a file whose block no worker has."""
+    with pytest.raises(InvalidArgument, match="length_bytes=3"), fs.open("/small", "wb", length_bytes=3) as file:
+        file.write(data)
+    assert fs.read_bytes("/small") == bytes(4096)
+
+
+def test_many_files_from_a_generator(fs: FileSystem) -> None:
+    """Generators read other files, and fill one buffer again and again."""
+
+    def files() -> Iterator[tuple[str, bytearray]]:
+        buffer = bytearray(fs.read_bytes("/small")[:1])
+        for buffer[0] in range(100):
+            yield f"/many/{buffer[0]}", buffer
+
+    fs.write_many(files(), recursive=True)
+    assert b"".join(fs.read_many(f"/many/{number}" for number in range(100))) == bytes(range(100))
+    with pytest.raises(AlreadyExists, match="/many/7"):
+        fs.write_many({"/many/before": b"1", "/many/7": b"2", "/many/after": b"3"}, parallel=1)
+    assert (fs.exists("/many/before"), fs.read_bytes("/many/7"), fs.exists("/many/after")) == (True, b"\7", False)
+
+
+def test_reading_into_arrays(fs: FileSystem) -> None:
+    numbers = np.arange(3000, dtype="float64")
+    fs.write_bytes("/numbers", numbers, block_size_bytes=1000)
+    table, buffer = np.empty((20, 50)), pa.allocate_buffer(80)
+    with fs.open("/numbers") as file:
+        assert file.pread_into(800, table) == table.nbytes
+        assert file.pread_into(numbers.nbytes - 16, buffer) == 16
+        assert file.pread_into(numbers.nbytes + 1, buffer) == file.tell() == 0
+        with pytest.raises(TypeError, match="writable and C-contiguous"):
+            file.pread_into(0, table.T)
+    assert (table.ravel() == numbers[100:1100]).all()
+    assert buffer.to_pybytes()[:16] == numbers[-2:].tobytes()
+
+
+def test_a_bucket_is_read_one_block_ahead(fs: FileSystem, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only by a reader that goes on: a look at the header must not fetch a second block."""
+    block_bytes, key = 64 << 20, "large/d000/f000000"
+    expected = content(key, block_bytes + 1000)
+    streams: list[Any] = []
+    opened = RemoteBlockReader.open
+    monkeypatch.setattr(RemoteBlockReader, "open", lambda *given: streams.append(given[1].length) or opened(*given))
+    with generated_bucket([Folder("large", 1, len(expected))]) as bucket:
+        fs.mount("/bucket", bucket.address, read_only=True, properties=bucket.options)
+        with fs.open_file(f"/bucket/{key}", read_type="NO_CACHE") as file:
+            assert (file.read(10), streams) == (expected[:10], [block_bytes])
+        chunk = RemoteBlockReader.next_chunk
+        monkeypatch.setattr(RemoteBlockReader, "next_chunk", lambda self: streams.append("chunk") or chunk(self))
+        bucket.counts(restart=True)
+        is_same = fs.read_bytes(f"/bucket/{key}") == expected
+        assert (is_same, streams[1:4], streams.count(1000)) == (True, [block_bytes, 1000, "chunk"], 1)
+        assert bucket.counts().reads == 16 + 1
+        fs.unmount("/bucket")
