@@ -130,6 +130,14 @@ def test_reading_into_arrays(fs: FileSystem) -> None:
     assert buffer.to_pybytes()[:16] == numbers[-2:].tobytes()
 
 
+def test_short_reads_cross_blocks_without_a_retry(fs: FileSystem, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The end of each block counted as a failure of its worker, which cost a pause."""
+    fs.write_bytes("/streamed", bytes(3000), block_size_bytes=1000, write_type="THROUGH")
+    monkeypatch.delattr("pyalluxio.client.file_reader.AsyncFileReader._failed_at")
+    with fs.open_file("/streamed") as file:
+        assert [file.read(500) for _ in range(6)] == [bytes(500)] * 6
+
+
 def test_a_bucket_is_read_one_block_ahead(fs: FileSystem, monkeypatch: pytest.MonkeyPatch) -> None:
     """Only by a reader that goes on: a look at the header must not fetch a second block."""
     block_bytes, key = 64 << 20, "large/d000/f000000"

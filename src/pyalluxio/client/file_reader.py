@@ -316,6 +316,8 @@ class AsyncFileReader:
                 view[done : done + len(piece)] = piece
                 self._position += len(piece)
                 done += len(piece)
+                if stream.is_done:
+                    await self._drop_stream()
                 continue
             piece = await self._next_piece(len(view) - done)
             view[done : done + len(piece)] = piece
