@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import quote, unquote, urlencode, urlsplit
+from urllib.parse import quote, unquote_plus, urlencode, urlsplit
 from xml.etree import ElementTree as ET
 
 from pyalluxio.errors import AlreadyExists, UfsFileDoesNotExist
@@ -111,7 +111,7 @@ def _listed(body: bytes) -> tuple[Page, str]:
     root = ET.fromstring(body)
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]  # without its namespace
-    decode = unquote if root.findtext("EncodingType") == "url" else str
+    decode = unquote_plus if root.findtext("EncodingType") == "url" else str
     objects = [
         Stored(
             key=decode(item.findtext("Key") or ""),

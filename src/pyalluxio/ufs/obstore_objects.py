@@ -136,7 +136,7 @@ class ObstoreObjects(Objects):
             except AlluxioError as error:
                 if after:
                     raise
-                log.debug("%s is listed by obstore: %s", prefix, error)
+                log.info("%s is listed as a whole, in memory: %s", prefix, error)
                 break
             is_empty = is_empty and not page.objects and not page.prefixes
             yield page

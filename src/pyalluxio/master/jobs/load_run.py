@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileDoesNotExist, InvalidArgument, Unavailable
+from pyalluxio.errors import FileDoesNotExist, InvalidArgument
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.jobs import cursor as cursors
@@ -35,7 +35,8 @@ from pyalluxio.master.state.acl import READ
 
 log = logging.getLogger(__name__)
 
-FREED_WITHIN_S = 30.0
+FREED_WITHIN_S = 5.0
+BEING_FREED = Refusal("it was freed, and its worker has not removed the old copy yet", is_retryable=True)
 SETTLE_INTERVAL_S = 0.1
 # More workers than any cluster has.
 COPIES_MAX = 10_000
@@ -132,6 +133,7 @@ class LoadRun:
         self._total = None if last.total_file_count is None else (last.total_file_count, last.total_bytes or 0)
         self._walk = Walk(parts.master, parts.metadata, record.user)
         self._has_changes = asyncio.Event()
+        self._lacks_copies = False
 
     # --- for users -------------------------------------------------------------------------------------------------
 
@@ -203,6 +205,7 @@ class LoadRun:
             if not self._request.metadata_only:
                 await self._all_workers_known()
             while True:
+                self._lacks_copies = False
                 steps = self._walk.steps(self._path, self._reader(work.relied_on), Cursor(*work.settled.cursor))
                 await feed(work, steps, _unlisted, self._has_changes, dispatcher.wake, self._wanted)
                 await dispatcher.ask(work.relied_on - dispatcher.unreachable, self._ask)
@@ -229,34 +232,36 @@ class LoadRun:
         # Since they were found, a reader or a worker that returned may have brought some.
         is_done = self._is_done(batch.worker_id)
         blocks = [task.piece for task in batch.tasks if not is_done(task.piece.block_id)]
-        await self._until_freed(batch.worker_id, blocks)
+        unfreed = await self._still_to_free(batch.worker_id, blocks)
+        blocks = [block for block in blocks if block.block_id not in unfreed]
         refused = await self._parts.workers.load(address, batch.job_id, work.user, blocks) if blocks else {}
         # Official workers refuse blocks that they have already.
         is_done = self._is_done(batch.worker_id)
         refused = {block_id: refusal for block_id, refusal in refused.items() if not is_done(block_id)}
         self._totals.block_count += len(blocks) - len(refused)
         self._totals.refusal_count += len(refused)
-        return refused
+        return refused | dict.fromkeys(unfreed, BEING_FREED)
 
-    async def _until_freed(self, worker_id: int, blocks: Sequence[Block]) -> None:
-        """Wait until a worker has removed those of the blocks that were just freed; it would remove them afterwards.
+    async def _still_to_free(self, worker_id: int, blocks: Sequence[Block]) -> set[int]:
+        """Wait until a worker has removed those of the blocks that were just freed; return those that it has not.
 
-        Raises:   Unavailable: it does not.
+        It would accept them as loaded, and remove them afterwards.
         """
         worker = self._parts.blocks.registry.worker(worker_id)
+        left = {block.block_id for block in blocks}
         for _ in range(round(FREED_WITHIN_S / SETTLE_INTERVAL_S)):
-            if worker is None or not any(block.block_id in worker.to_remove for block in blocks):
-                return
+            left = {block_id for block_id in left if worker is not None and block_id in worker.to_remove}
+            if not left:
+                break
             await asyncio.sleep(SETTLE_INTERVAL_S)
-        raise Unavailable(f"It has not removed the freed copies of these blocks within {FREED_WITHIN_S:g} s.")
+        return left
 
     def _check_copies(self) -> None:
-        """Fail a load that has made fewer copies than were requested."""
-        wanted, possible = self._request.copies, len(self._able())
-        if wanted > max(1, possible) and not self.work.problem:
+        """Fail a load whose last pass has found fewer copies than were requested."""
+        if self._lacks_copies and not self.work.problem:
             self.work.problem = (
-                f"{wanted} copies were requested, but the workers {self._choice.text}can hold only {possible}. "
-                "Add workers, or request fewer copies."
+                f"{self._request.copies} copies were requested, but the workers {self._choice.text}can hold only "
+                f"{len(self._able())}. Add workers, or request fewer copies."
             )
 
     def _is_done(self, worker_id: int) -> Callable[[int], bool]:
@@ -293,6 +298,7 @@ class LoadRun:
             def has_copies(block_id: int) -> bool:
                 holders = self._holders(block_id)
                 relied_on.update(holders)
+                self._lacks_copies |= max(len(holders), copies) < self._request.copies
                 return len(holders) >= copies
 
             return has_copies
