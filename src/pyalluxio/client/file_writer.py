@@ -384,7 +384,7 @@ class AsyncFileWriter:
         channel = context.channel(address)
         tier, medium = settings.defaults.write_tier, settings.target_media
         pin = self._write_type == "ASYNC_THROUGH"
-        if self._whole and address not in context.only_streams:
+        if self._whole and self._replication == 1 and address not in context.only_streams:
             count = context.moved.written if context.may_short_circuit(address, settings) else None
             try:
                 return await SmallBlockWriter.put(

@@ -6,8 +6,11 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.errors import FileDoesNotExist, NotLeader
+from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
 from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
 from tests.unit.master.master_harness import Disk, Harness
 
 
@@ -33,6 +36,28 @@ async def test_a_repeated_call_gets_its_own_block_and_never_another() -> None:
         assert (await create(cluster, 2)).onlyBlockId not in (0, block_id)
         assert not (await create(cluster, 1)).HasField("onlyBlockId")
     disk.check()
+
+
+async def test_only_its_own_writer_completes_it() -> None:
+    """An official client whose file was replaced names only the path, and would complete a file without content."""
+    async with Disk().master() as cluster:
+        await create(cluster, 1)
+        with pytest.raises(FileDoesNotExist, match="replaced by another client"):
+            await cluster.call("complete_file", messages.CompleteFilePRequest(path="/f"))
+
+
+async def test_a_leader_that_was_cut_off_does_not_accept_its_block(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client would complete the file at the next leader, which does not know where the block is."""
+
+    async def refuse() -> None:
+        raise NotLeader("Another master leads.")
+
+    async with Disk().master() as cluster:
+        blocks, block_id = cluster.master.block_master, (await create(cluster, 1)).onlyBlockId
+        request = CommitBlockPRequest(workerId=await cluster.worker(), blockId=block_id, length=5, tierAlias="MEM")
+        monkeypatch.setattr(blocks, "_confirm", refuse)
+        with pytest.raises(NotLeader):
+            await BlockMasterWorkerService(blocks, cluster.master.metrics).commit_block(request, None)
 
 
 @pytest.mark.parametrize(("length_bytes", "is_on"), [(-1, True), (0, True), (10, True), (11, True), (5, False)])

@@ -271,6 +271,11 @@ class BlockMaster:
         if self._orphans:
             await self._free_orphans()
 
+    async def confirm_leadership(self) -> None:
+        """Return once this master is known to have led after the call. Raises NotLeader, Unavailable."""
+        if self._confirm is not None:
+            await self._confirm()
+
     async def _free_orphans(self) -> None:
         """Free the orphaned blocks, unless this master had lost the leadership, and its state was outdated."""
         orphans, self._orphans = self._orphans, []

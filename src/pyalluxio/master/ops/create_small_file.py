@@ -7,12 +7,15 @@ only after a worker has acknowledged the block.
 from __future__ import annotations
 
 from pyalluxio.ids import block_id, container_id
-from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry
+from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry, OperationId
 from pyalluxio.master.ops import create_file
-from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.state import features, operation_ids
+
+# Combined with a block id, it records among the recent operations that the block was added in this way.
+_MARK = OperationId(0x536D_616C_6C46_696C, 0)
 
 
 def run(context: OpContext, request: CreateFileRequest, length_bytes: int) -> tuple[FileInfo, int | None]:
@@ -33,4 +36,10 @@ def run(context: OpContext, request: CreateFileRequest, length_bytes: int) -> tu
     context.emit(NewBlockEntry(info.file_id))
     context.emit(BlockInfoEntry(block, length_bytes))
     context.remember(with_block, info.file_id)
+    context.remember(operation_ids.with_block(_MARK, block), info.file_id)
     return info, block
+
+
+def has_created(context: ReadContext, file_id: int) -> bool:
+    """Return whether a recent file was created here, so that only its own writer knows if its block is written."""
+    return context.is_done(operation_ids.with_block(_MARK, block_id(container_id(file_id), 0)))

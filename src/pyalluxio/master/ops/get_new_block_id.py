@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyalluxio.errors import FileAlreadyCompleted, FileDoesNotExist, Internal
 from pyalluxio.journal.entries import NewBlockEntry, OperationId
-from pyalluxio.master.ops import checks, live_writers
+from pyalluxio.master.ops import checks, create_small_file, live_writers
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.acl import WRITE
@@ -65,4 +65,6 @@ def file_to_write(context: ReadContext, path: str, file_id: int | None = None) -
         raise FileDoesNotExist.at(path)
     if inode.is_directory:
         raise FileDoesNotExist(f'Path "{path}" must be a file.')
+    if file_id is None and not inode.completed and inode.block_ids and create_small_file.has_created(context, inode.id):
+        raise FileDoesNotExist(f'File "{path}" was replaced by another client while it was being written.')
     return inode

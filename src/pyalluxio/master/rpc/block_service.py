@@ -371,6 +371,8 @@ class BlockMasterWorkerService:
         if known is None or known == -1:
             await self._blocks.journal.commit_block(block_id, length)
             return length
+        # Without a journal entry, a leader that was cut off could be the only one to know a new file's block.
+        await self._blocks.confirm_leadership()
         if known != length:
             log.error("Block %d was committed with %d bytes, but has %d; that length is kept.", block_id, length, known)
         return known
