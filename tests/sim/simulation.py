@@ -80,6 +80,7 @@ class Simulation:
             OPTIONS,
             append_size_max_bytes=self.rng.choice([1, 600, 1 << 14]),
             lease_percent=self.rng.choice([70, 70, 70, 0]),
+            gathers_entries=seed >= DIRECT_FROM,
         )
         self.in_flight_max = self.rng.choice([1, 4, 4])
         size = self.rng.choice([1, 3, 3, 3, 3, 5])

@@ -27,13 +27,13 @@ class Delivery(Struct):
     answered: list[tuple[Token, object]] = field(default_factory=list)
 
     def __bool__(self) -> bool:
+        return bool(self.committed) or self.is_urgent
+
+    @property
+    def is_urgent(self) -> bool:
+        """Whether it has more than committed entries."""
         return bool(
-            self.failure
-            or self.role_change
-            or self.committed
-            or self.settled
-            or self.answered
-            or self.snapshot_wanted is not None
+            self.failure or self.role_change or self.settled or self.answered or self.snapshot_wanted is not None
         )
 
     def refuse(self, batch: list[Propose], error: errors.AlluxioError) -> None:

@@ -196,6 +196,7 @@ class Driver:
     def tick(self) -> None:
         """Let one unit of time pass, and do the work that is due."""
         self._now = self._ticked_at = self._clock()
+        self._flush_delivery()
         if self._stalled is not None:
             if self._now - self._retried_at >= DISK_FULL_RETRY_INTERVAL_S:
                 self._turn()
@@ -374,7 +375,8 @@ class Driver:
             self._recovering = recovering
             self._report_peers()
         self.status = self._status_now()
-        self._flush_delivery()
+        if self._delivery.is_urgent or self._core.role is not Role.FOLLOWER or not self._options.gathers_entries:
+            self._flush_delivery()
 
     def _carry_out(self, ready: Ready) -> bool:
         """Do what a `Ready` asks for; returns False while the disk is full."""

@@ -44,6 +44,7 @@ class JournalOptions(Struct, frozen=True):
     watchdog_s               a leader hands over if its event loop makes no progress for this long; 0: never
     join_timeout_s           how long a member without a journal waits for a leader before it gives up
     feature_level            the highest feature level that this member supports, which it reports to the leader
+    gathers_entries          a follower delivers committed entries once per tick, which saves much of their CPU time
     """
 
     segment_size_max_bytes: int = 10 * MB
@@ -64,6 +65,7 @@ class JournalOptions(Struct, frozen=True):
     watchdog_s: float = 2.0
     join_timeout_s: float = 30.0
     feature_level: int = 0
+    gathers_entries: bool = True
 
     def core_options(self) -> CoreOptions:
         """Return the options of the core, which counts ticks."""
