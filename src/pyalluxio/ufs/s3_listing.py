@@ -19,11 +19,8 @@ from pyalluxio.ufs.objects import Stored
 PARSED = "ParsedObjects"
 _BEGIN, _END = "<Contents>", "</Contents>"
 
-# Amazon has checksums between tag and size.
-_OBJECT = re.compile(
-    r"<Contents>\s*<Key>([^<]*)</Key>\s*<LastModified>([^<]*)</LastModified>\s*<ETag>([^<]*)</ETag>\s*"
-    r"(?:<Checksum\w*>[^<]*</Checksum\w*>\s*)*<Size>(\d+)</Size>"
-)
+# Services differ in the order of these fields, and in what they put between them.
+_FIELDS = [re.compile(rf"<{name}>([^<]+)</{name}>") for name in ("Key", "LastModified", "ETag", "Size")]
 
 
 def take_objects(response_dict: dict[str, Any], customized_response_dict: dict[str, Any], **_: Any) -> None:
@@ -34,7 +31,10 @@ def take_objects(response_dict: dict[str, Any], customized_response_dict: dict[s
     begin, end = text.find(_BEGIN), text.rfind(_END) + len(_END)
     if begin < 0 or "<CommonPrefixes>" in text[begin:end]:
         return
-    objects = parsed(text[begin:end], is_quoted="<EncodingType>url</EncodingType>" in text)
+    try:
+        objects = parsed(text[begin:end], is_quoted="<EncodingType>url</EncodingType>" in text)
+    except ValueError:  # botocore knows more forms of dates
+        return
     if objects is not None:
         customized_response_dict[PARSED] = objects
         response_dict["body"] = (text[:begin] + text[end:]).encode()
@@ -45,17 +45,17 @@ def parsed(text: str, *, is_quoted: bool) -> list[Stored] | None:
 
     is_quoted  keys are quoted as in URLs
     """
-    found = _OBJECT.findall(text)
-    if len(found) != text.count(_BEGIN):
+    columns = [field.findall(text) for field in _FIELDS]
+    if set(map(len, columns)) != {text.count(_BEGIN)}:
         return None
     return [
         Stored(
             _key(key, is_quoted=is_quoted) if "%" in key or "+" in key or "&" in key else key,
             int(size),
             int(datetime.fromisoformat(modified).timestamp() * 1000),
-            tag.replace("&quot;", "").strip('"'),
+            unescape(tag.replace("&quot;", "").replace("&#34;", "")).strip('"'),
         )
-        for key, modified, tag, size in found
+        for key, modified, tag, size in zip(*columns, strict=True)
     ]
 
 
