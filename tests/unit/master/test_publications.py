@@ -154,3 +154,26 @@ async def test_a_writer_cannot_complete_what_another_one_has_not_stored() -> Non
         with pytest.raises(FileDoesNotExist, match="has one of 5 bytes"):
             await cluster.complete("/d/f", ufsLength=3)
         await cluster.complete("/d/f", ufsLength=len(DATA))
+
+
+@pytest.mark.parametrize("has_lease", [True, False])
+@pytest.mark.parametrize("fate", ["deleted", "deleted with its folder", "replaced there", "completed"])
+async def test_the_next_leader_knows_the_object_of_an_incomplete_file(fate: str, has_lease: bool) -> None:
+    """Writer and leader died between publishing and completing. The object outlived its file, which then came back."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        info = await cluster.create("/d/f", write_type=CACHE_THROUGH)
+        if has_lease:
+            await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=7)
+        await step(cluster, END, info.ufsPath, fileId=info.fileId, number=7, **await publish(cluster, info))
+    async with disk.master() as cluster:
+        assert not (await cluster.status("/d/f")).xattr
+        if fate == "replaced there":
+            await publish(cluster, info, b"theirs")
+        if fate == "completed":
+            await cluster.complete("/d/f", ufsLength=len(DATA))
+            assert not cluster.master.file_system.published.own_at("/d/f", info.fileId)
+        else:
+            await cluster.delete("/d" if "folder" in fate else "/d/f", recursive=True)
+        assert ("/data/d/f" in disk.ufs.paths()) != fate.startswith("deleted")
+    disk.check()

@@ -32,7 +32,7 @@ from pyalluxio.master.namespace.access_times import AccessTimes
 from pyalluxio.master.namespace.folder_records import FolderRecords
 from pyalluxio.master.namespace.published_files import PublishedFiles
 from pyalluxio.master.namespace.under_storages import UnderStorages
-from pyalluxio.master.ops import changes, checks, create_path, delete, intents, rename, set_attribute
+from pyalluxio.master.ops import changes, checks, create_path, delete, intents, rename, set_attribute, write_through
 from pyalluxio.master.ops.changes import ChangeRequest, Planned
 from pyalluxio.master.ops.context import BlockLocation, Chunks, OpContext, OpSettings, ReadContext, in_batches
 from pyalluxio.master.ops.delete import DeletePlan, DeleteRequest, UfsOutcome
@@ -43,7 +43,7 @@ from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
-from pyalluxio.master.state.tx import Store
+from pyalluxio.master.state.tx import INODES, Store
 from pyalluxio.path import has_prefix
 from pyalluxio.wire.groups import GroupMapping
 
@@ -94,7 +94,7 @@ class FileSystemMaster:
         self.user = user
         self.groups = groups
         self.access_times = AccessTimes.of(conf)
-        self.published = PublishedFiles()
+        self.published = PublishedFiles(self._published_of)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
@@ -172,6 +172,11 @@ class FileSystemMaster:
     def _parents_of(self, path: str) -> tuple[MakeDirectory, ...]:
         with self._store.read() as tx:
             return create_path.existing_parents(self.read_context(tx), path)
+
+    def _published_of(self, file_id: int) -> tuple[int, str] | None:
+        with self._store.read() as tx:
+            inode = tx.get(INODES, file_id)
+            return None if inode is None else write_through.published(inode)
 
     def _known_by(self, path: str) -> tuple[rename.StoredFile, ...]:
         with self._store.read() as tx:
@@ -428,7 +433,8 @@ class FileSystemMaster:
                 await self._delete_here(user, request, delete.NO_UFS, change)
                 return
             listed = await self._do(planned.listings, fence)
-            steps, prepared = await asyncio.to_thread(planned.steps, listed, self.published.has_own_at)
+            stored = {file for file in planned.unfinished.items() if self.published.own_at(*file)}
+            steps, prepared = await asyncio.to_thread(planned.steps, listed, lambda *file: file in stored)
             work = self._delete_in_both(user, request, planned, steps, prepared, change)
             await self._to_the_end(work, lock)
 

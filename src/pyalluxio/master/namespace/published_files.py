@@ -1,11 +1,12 @@
 """The objects of the latest files that were written through, so that those of abandoned files are recognized.
 
-In memory only: the journal gets the length and the hash of a file when its writer completes it.
+They are kept in memory, also after their file was deleted. Those that an earlier leader knew are in the inodes.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import TypeVar
 
 from msgspec import Struct
@@ -30,7 +31,9 @@ class PublishedFiles:
     follow an abandoned one whose object could not be deleted.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, recorded: Callable[[int], tuple[int, str] | None]) -> None:
+        """recorded  returns length and hash from the inode with this id"""
+        self._recorded = recorded
         self._contents: OrderedDict[int, Content] = OrderedDict()
         self._overwriting: OrderedDict[int, None] = OrderedDict()
         self._remains: OrderedDict[str, Content] = OrderedDict()  # by path
@@ -48,12 +51,9 @@ class PublishedFiles:
 
     def own_at(self, path: str, file_id: int) -> tuple[Content, ...]:
         """Return the content that a file may replace at its path, because this cluster wrote it."""
-        found = (self._contents.get(file_id), self._remains.get(path))
+        recorded = self._recorded(file_id)
+        found = (self._contents.get(file_id), self._remains.get(path), Content(*recorded) if recorded else None)
         return tuple(content for content in found if content is not None)
-
-    def has_own_at(self, path: str, file_id: int) -> bool:
-        """Return whether this cluster is known to have stored an object for a file at its path."""
-        return bool(self.own_at(path, file_id))
 
     def add(self, file_id: int, content: Content) -> None:
         _put(self._contents, file_id, content)

@@ -16,6 +16,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
+from pyalluxio.master.ops import write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.get_new_block_id import file_to_write
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, StepResult, UfsResults, UfsStep
@@ -73,6 +74,7 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
         for number, block in enumerate(blocks):
             full = inode.block_size_bytes
             context.emit(BlockInfoEntry(block, min(full, length - number * full) if length >= 0 else UNKNOWN_LENGTH))
+    write_through.forget_published(context, inode)
     has_etag = is_persisted and bool(request.content_hash)
     context.emit(
         UpdateInodeEntry(

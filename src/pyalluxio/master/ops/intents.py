@@ -106,8 +106,8 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
     """Return an operation's entry without changes to intents, so that it can be journaled."""
     if not isinstance(entry, (UpdateInodeEntry, InodeFileEntry, InodeDirectoryEntry)) or not entry.xattr:
         return entry
-    if isinstance(entry, UpdateInodeEntry) and intents.OLDER_VERSION in entry.xattr:
-        return entry  # of `older_version`: `check_names` refuses such a request
+    if isinstance(entry, UpdateInodeEntry) and entry.xattr.keys() & {intents.OLDER_VERSION, intents.PUBLISHED}:
+        return entry  # the master's own: `check_names` refuses such a request
     xattr = intents.visible(entry.xattr)
     if isinstance(entry, UpdateInodeEntry) and entry.xattr_update_strategy in (None, XAttrStrategy.TRUNCATE):
         inode = tx.get(INODES, entry.id)

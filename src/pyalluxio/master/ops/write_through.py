@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
-from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, UpdateInodeEntry
+from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.master.state.mount_table import normalise_uri
+from pyalluxio.master.state.tx import INODES
 
 
 def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
@@ -52,3 +55,25 @@ def is_stored(context: ReadContext, path: str) -> bool:
     """Return whether the namespace expects content in the under storage at a path."""
     inode = lookup(context.tx, path).inode
     return inode is not None and inode.persistence_state == PERSISTED
+
+
+def record_published(context: OpContext, file_id: int, length_bytes: int, content_hash: str) -> None:
+    """Record the object of an incomplete file, so that any leader can distinguish it from another program's."""
+    inode = context.tx.get(INODES, file_id)
+    if inode is None or inode.completed or not features.is_on(context.tx, features.Feature.PUBLISHED_CONTENT):
+        return
+    record = {PUBLISHED: f"{length_bytes} {content_hash}".encode()}
+    context.emit(UpdateInodeEntry(id=file_id, xattr=record, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+
+
+def published(inode: Inode) -> tuple[int, str] | None:
+    """Return the recorded length and hash of an incomplete file's object."""
+    length, _, content_hash = (inode.xattr or {}).get(PUBLISHED, b"").partition(b" ")
+    return (int(length), content_hash.decode(errors="replace")) if length.isdigit() else None
+
+
+def forget_published(context: OpContext, inode: Inode) -> None:
+    """Remove that record from a file that gets its fingerprint."""
+    if published(inode) is not None:
+        strategy = XAttrStrategy.DELETE_KEYS
+        context.emit(UpdateInodeEntry(id=inode.id, xattr={PUBLISHED: b""}, xattr_update_strategy=strategy))

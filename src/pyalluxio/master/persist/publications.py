@@ -31,6 +31,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
 from pyalluxio.master.ops import write_through
 from pyalluxio.master.ops.persist_done import temp_path
+from pyalluxio.path import is_temporary
 from pyalluxio.wire.gen import publication_pb2
 
 log = logging.getLogger(__name__)
@@ -153,10 +154,18 @@ class Publications:
             lease.end()
             if lease.granted.done() and lease.fence.holds():
                 if request.HasField("length"):
-                    self._master.published.add(place.file_id, Content(request.length, request.contentHash))
+                    await self._record(place, request.length, request.contentHash)
                 return
         if request.HasField("length"):
             await self._settle(place, request.length, request.contentHash)
+
+    async def _record(self, place: Place, length_bytes: int, content_hash: str) -> None:
+        """Remember a file's object. If its writer and this master die, the next leader deletes it with the file."""
+        self._master.published.add(place.file_id, Content(length_bytes, content_hash))
+        if not is_temporary(place.ufs_path):  # there, no other program has an object
+            await self._master.write(
+                None, lambda context: write_through.record_published(context, place.file_id, length_bytes, content_hash)
+            )
 
     async def _end_taken(self, place: Place, lease: _Lease | None) -> None:
         if lease is not None:
@@ -184,13 +193,16 @@ class Publications:
             path = write_through.path_at(context, place.mount_id, place.ufs_path)
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S):
             await self._master.pipeline.submit(lambda batch: None)
+            gone = None
             with self._master.view() as context:
                 try:
                     write_through.file_at(context, path, place.file_id)
-                    return
                 except FileDoesNotExist as error:
                     gone = error
                 is_stored = write_through.is_stored(context, path)
+            if gone is None:
+                await self._record(place, length_bytes, content_hash)
+                return
             ufs = self._master.under_storages.of_mount(place.mount_id)
             found = await ufs.status(place.ufs_path)
             is_ours = found is not None and (found.length_bytes, found.content_hash) == (length_bytes, content_hash)

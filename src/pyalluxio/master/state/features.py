@@ -31,6 +31,8 @@ class Feature(Enum):
     JOBS = (2, "jobs of every kind, with their progress")
     # An older leader would not name that block when the call is repeated, and the writer would ask for a second one.
     SMALL_FILES = (2, "a small file gets its block when it is created")
+    # An older leader would keep the record when it completes the file, and show it to clients.
+    PUBLISHED_CONTENT = (2, "the stored object of an incomplete file is recorded")
 
     @property
     def level(self) -> int:

@@ -22,7 +22,9 @@ RESTORING = "pyalluxio.restoring"
 FOLDER = "pyalluxio.folder"
 # Set on files: the version that the under storage has until it has this one (`ops/older_version.py`).
 OLDER_VERSION = "pyalluxio.older-version"
-OWN_PREFIXES = (PREFIX, REMOVAL_PREFIX, RESTORING, FOLDER, OLDER_VERSION)
+# Length and hash of what a worker has stored for a file that is not complete yet.
+PUBLISHED = "pyalluxio.published"
+OWN_PREFIXES = (PREFIX, REMOVAL_PREFIX, RESTORING, FOLDER, OLDER_VERSION, PUBLISHED)
 NUMBER_BITS = 63
 
 
