@@ -41,7 +41,8 @@ def master(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OfficialMaster]
         **members,
         "alluxio.master.embedded.journal.port": str(journals[0]),
         f"{timeout}.min": "1s",
-        f"{timeout}.max": "2s",
+        # Ratis steps down after a pause, or a silence, of this length; ours would then lead for good.
+        f"{timeout}.max": "15s",
         "alluxio.master.rpc.port": str(rpc),
         "alluxio.job.master.rpc.addresses": f"{HOST}:{job_port}",
         "alluxio.master.replication.check.interval": "1s",
