@@ -26,6 +26,12 @@ ADDITIONS = {
     "ratis.common.AppendEntriesRequestProto": {"admitsRecovery": 10001},
     "ratis.common.AppendEntriesReplyProto": {"promiseMs": 10001, "recovery": 10002, "featureLevel": 10003},
     "ratis.common.InstallSnapshotReplyProto": {"recovery": 10001},
+    "alluxio.grpc.sasl.SaslMessage": {
+        "directVersion": 10001,
+        "directPort": 10002,
+        "directSecret": 10003,
+        "rpcPort": 10004,
+    },
     "alluxio.grpc.block.RegisterWorkerPRequest": {"reportSession": 10001, "reportNumber": 10002, "run": 10003},
     "alluxio.grpc.block.GetBlockInfoPRequest": {"askedBlockIds": 10001},
     "alluxio.grpc.block.GetBlockInfoPResponse": {"lengths": 10001},
@@ -137,7 +143,7 @@ ADDITIONS = {
         "job_progress": 10003,
         "job_removed": 10004,
     },
-    "alluxio.grpc.file.PersistFile": {"tempUfsPath": 10001},
+    "alluxio.grpc.file.PersistFile": {"tempUfsPath": 10001, "fileInfo": 10002},
     "alluxio.grpc.block.BlockHeartbeatPResponse": {
         "acknowledgedReport": 10001,
         "leads": 10002,

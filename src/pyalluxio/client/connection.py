@@ -56,5 +56,6 @@ def channel_options(configuration: Configuration, *, streaming: bool = False) ->
         keepalive_time_ms=min(configuration.duration_ms(f"{group}.keepalive.time"), INT32_MAX),
         keepalive_timeout_ms=min(configuration.duration_ms(f"{group}.keepalive.timeout"), INT32_MAX),
         tls=Tls.of(configuration),
+        direct_calls=configuration.boolean("alluxio.network.direct.calls.enabled"),
         extra=(*_RECONNECT, *(_DATA if streaming else ())),
     )

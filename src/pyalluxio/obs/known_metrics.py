@@ -303,6 +303,7 @@ METRICS = (
     Metric(
         "alluxio_rpc_seconds", HISTOGRAM, BOTH, "duration of calls, and of streams from beginning to end", ("method",)
     ),
+    Metric("alluxio_rpc_direct_calls_total", COUNTER, BOTH, "calls that came to the direct port instead of by gRPC"),
     Metric("alluxio_rpc_failures_total", COUNTER, BOTH, "calls that failed", ("method", "code")),
     # --- workers
     Metric("Worker.CapacityTotal", GAUGE, WORKER, "bytes that this worker may use"),

@@ -78,7 +78,7 @@ from pyalluxio.raft.messages import Peer
 from pyalluxio.web.server import WebServer, bind
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.options import authenticator, group_mapping, server_options
+from pyalluxio.wire.options import authenticator, direct_port, group_mapping, server_options
 from pyalluxio.wire.properties import OF_A_MASTER, properties_of
 from pyalluxio.wire.server import GRPCIO, Server
 from pyalluxio.wire.tls import Tls
@@ -246,6 +246,7 @@ class MasterProcess:
             served,
             # The native engine does not report the origin of request streams.
             engine=GRPCIO if workers_allowed.is_needed else conf.enum("alluxio.master.rpc.engine").lower(),
+            direct_port=direct_port(conf, "master"),
         )
         await server.start()
         official = OfficialLeader(conf, master.other_leader, self._options_to_masters(user), master.clock.now_ms)

@@ -43,7 +43,7 @@ from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.groups import GroupMapping
 from pyalluxio.wire.handlers import Handler, handlers_of
-from pyalluxio.wire.options import authenticator, group_mapping, server_options
+from pyalluxio.wire.options import authenticator, direct_port, group_mapping, server_options
 from pyalluxio.wire.properties import properties_of
 from pyalluxio.wire.server import GRPCIO, Server
 from pyalluxio.wire.tls import Tls
@@ -372,6 +372,7 @@ def _server(
         engine=GRPCIO,
         options=server_options(conf, "worker", tls),
         on_fatal=_die,
+        direct_port=direct_port(conf, "worker"),
         times=times,
     )
 

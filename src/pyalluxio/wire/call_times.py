@@ -23,6 +23,7 @@ class CallTimes:
     def __init__(self) -> None:
         self.by_rpc: dict[str, Histogram] = {}
         self.failures: Counter[tuple[str, str]] = Counter()
+        self.direct_count = 0  # calls on the direct port
 
     @property
     def called(self) -> dict[str, Histogram]:
@@ -31,7 +32,10 @@ class CallTimes:
 
     def of(self, rpc: str) -> Histogram:
         """Return the histogram of an RPC, always the same object."""
-        return self.by_rpc.setdefault(rpc, Histogram())
+        histogram = self.by_rpc.get(rpc)
+        if histogram is None:
+            histogram = self.by_rpc[rpc] = Histogram()
+        return histogram
 
     def failed(self, rpc: str, status: Status) -> None:
         self.failures[rpc, status.name] += 1
@@ -43,12 +47,17 @@ class CallTimes:
         """Return the samples for monitoring, for RPCs that were called."""
         called: Samples = {(rpc,): histogram for rpc, histogram in self.called.items()}
         failures: Samples = {labels: count for labels, count in self.failures.items()}  # noqa: C416 - its type
-        return {"alluxio_rpc_seconds": called, "alluxio_rpc_failures_total": failures}
+        return {
+            "alluxio_rpc_seconds": called,
+            "alluxio_rpc_failures_total": failures,
+            "alluxio_rpc_direct_calls_total": {(): self.direct_count},
+        }
 
     def clear(self) -> None:
         for histogram in self.by_rpc.values():
             histogram.clear()
         self.failures.clear()
+        self.direct_count = 0
 
 
 def observe_step(histograms: Sequence[Histogram], answered: list[int], seconds: float) -> None:

@@ -2,7 +2,8 @@
 
 The channel authenticates at its first authenticated call, again after the server forgot it, and closes its
 authentication stream when it is closed. Every call has a deadline unless the caller says otherwise; errors arrive as
-classes of `pyalluxio.errors`, named after the status, their text as the server sent it.
+classes of `pyalluxio.errors`, named after the status, their text as the server sent it. A channel that is used
+often makes its unary calls on a direct link, if the server offers one.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from grpc import aio
 from pyalluxio.errors import AlluxioError, Cancelled, TlsRefused, Unauthenticated, Unavailable
 from pyalluxio.obs.request_id import HEADER, current_id, new_id
 from pyalluxio.wire import grpc_after_fork
+from pyalluxio.wire.direct.call_frames import VERSION, Offer
+from pyalluxio.wire.direct.direct_link import DirectLink, LinkLimits
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from pyalluxio.wire.status import from_rpc_error
@@ -34,6 +37,7 @@ class ChannelOptions(NamedTuple):
     """How to reach and authenticate to a server; the defaults are those of an official client.
 
     more_headers   returns further headers for each authenticated call
+    direct_calls   whether the server's direct port may be used
     """
 
     user: str = "root"
@@ -47,6 +51,7 @@ class ChannelOptions(NamedTuple):
     tls: Tls | None = None
     extra: tuple[tuple[str, Any], ...] = ()
     more_headers: Callable[[], Headers] = tuple
+    direct_calls: bool = True
 
     def as_grpc(self) -> list[tuple[str, Any]]:
         return [
@@ -74,6 +79,7 @@ class Channel:
         self._channel_id = ""
         self._sasl: Any = None
         self._sasl_lock = asyncio.Lock()
+        self._link: DirectLink | None = None
         self._is_closed = False
 
     def _open(self) -> aio.Channel:
@@ -105,13 +111,15 @@ class Channel:
         Raises:   Unauthenticated: refused, or the server has no authentication.  Unavailable: cannot be reached in
         time.
         """
-        if self.options.authentication == "NOSASL" or self._is_authenticated():
+        if self.options.authentication == "NOSASL" or self.is_authenticated:
             return
         async with self._sasl_lock:
-            if not self._is_authenticated():
+            if not self.is_authenticated:
                 await self._authenticate(timeout_s or self.options.auth_timeout_s)
 
-    def _is_authenticated(self) -> bool:
+    @property
+    def is_authenticated(self) -> bool:
+        """Whether the server still knows this channel."""
         return self._sasl is not None and not self._sasl.done()
 
     async def _authenticate(self, timeout_s: float) -> None:
@@ -126,6 +134,7 @@ class Channel:
             clientId=channel_id,
             channelRef=f"{self.address}/{channel_id}",
             message=build_plain(options.user, options.impersonated, options.password),
+            directVersion=VERSION if options.direct_calls and options.tls is None else None,
         )
         rpc = method(_SASL_SERVICE, "authenticate")
         headers = ((HEADER, current_id() or new_id()),)
@@ -149,6 +158,16 @@ class Channel:
         if reply is aio.EOF:
             raise await self._ended(stream)
         self._sasl, self._channel_id = stream, channel_id
+        self._take_offer(first, sasl_pb2.SaslMessage.FromString(reply))
+
+    def _take_offer(self, first: Any, reply: Any) -> None:
+        offer, options = Offer(reply.directPort, reply.directSecret, reply.rpcPort), self.options
+        if not offer.port or not self.address.endswith(f":{offer.rpc_port}"):
+            return
+        first.directSecret = offer.secret
+        limits = LinkLimits(options.inbound_message_bytes_max, options.keepalive_time_ms, options.keepalive_timeout_ms)
+        link = self._link = DirectLink(self.address, offer, first.SerializeToString(), limits)
+        self._sasl.add_done_callback(lambda _: link.end())
 
     async def _ended(self, stream: Any) -> AlluxioError:
         code, text = await stream.code(), await stream.details()
@@ -189,7 +208,10 @@ class Channel:
 
     def _check_open(self) -> None:
         if self._is_closed:
-            raise Cancelled(f"The connection to {self.address} was closed on this side.")
+            raise self._closed()
+
+    def _closed(self) -> Cancelled:
+        return Cancelled(f"The connection to {self.address} was closed on this side.")
 
     @contextmanager
     def _calling(self) -> Iterator[None]:
@@ -211,8 +233,11 @@ class Channel:
         if error.code() is grpc.StatusCode.UNAUTHENTICATED:
             self._forget_identity()
         found = await self._explained(from_rpc_error(error, self.address), error)
-        found.add_note(f"This was request {headers[0][1]} to {self.address}.")
+        self._note_request(found, headers)
         return found
+
+    def _note_request(self, error: AlluxioError, headers: Headers) -> None:
+        error.add_note(f"This was request {headers[0][1]} to {self.address}.")
 
     async def _explained(self, known: AlluxioError, error: Any) -> AlluxioError:
         """Return the error for a failed call; another one than `known` if the reason is TLS."""
@@ -233,6 +258,13 @@ class Channel:
     async def unary(self, rpc: Method, request: Any, timeout_s: float | None, *, authenticated: bool = True) -> Any:
         """Return the response of a unary call; `request` may be serialized already."""
         payload = request if isinstance(request, bytes) else request.SerializeToString()
+        if authenticated and self._link is not None and (connection := self._link.connection_for(len(payload))):
+            headers = ((HEADER, current_id() or new_id()), *self.options.more_headers())
+            try:
+                return rpc.response_class.FromString(await connection.call(rpc, payload, headers, timeout_s))
+            except AlluxioError as error:
+                self._note_request(error, headers)
+                raise
         with self._calling():
             metadata = await self._metadata(authenticated)
             try:
@@ -274,6 +306,8 @@ class Channel:
                error as soon as another loop uses it.
         """
         self._is_closed = True
+        if self._link is not None:
+            self._link.end(self._closed())
         if self._sasl is not None and not self._sasl.done():
             try:
                 async with asyncio.timeout(1.0):

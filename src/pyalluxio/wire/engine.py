@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
+from pyalluxio.errors import InvariantViolated
 from pyalluxio.wire.handlers import Handler
 from pyalluxio.wire.sasl import ANONYMOUS, ChannelRegistry, Identity
 from pyalluxio.wire.sasl_service import Authenticator
 from pyalluxio.wire.tls import Tls
+
+# Is called when a handler has found an invariant broken.
+Fatal = Callable[[InvariantViolated], None] | None
 
 
 @dataclass(frozen=True, slots=True)

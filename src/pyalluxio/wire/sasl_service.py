@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from pyalluxio.errors import Unauthenticated, Unavailable
+from pyalluxio.wire.direct.call_frames import VERSION, Offer
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.groups import GroupMapping
 from pyalluxio.wire.handlers import Call
@@ -65,6 +66,7 @@ class SaslService:
         self._authenticator = authenticator
         self._registry = registry
         self._closing = asyncio.Event()
+        self.offer: Offer | None = None  # of direct calls
 
     async def authenticate(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[Any]:
         try:
@@ -77,13 +79,19 @@ class SaslService:
         channel_id = first.clientId
         self._registry.register(channel_id, identity, time.monotonic())
         try:
-            # Without `message`: an official client treats even an empty one as a further challenge and fails.
-            yield sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS)
+            yield self._success(first)
             await self._until_closed(requests)
         finally:
             # A call in progress when the server stops may still need its identity at its end.
             if not self._closing.is_set():
                 self._registry.forget(channel_id)
+
+    def _success(self, first: Any) -> Any:
+        # Without `message`: an official client treats even an empty one as a further challenge and fails.
+        reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS)
+        if self.offer is not None and first.directVersion == VERSION:
+            reply.directPort, reply.directSecret, reply.rpcPort = self.offer
+        return reply
 
     async def _until_closed(self, requests: AsyncIterator[Any]) -> None:
         """Wait until the client half-closes; end the stream when the server stops."""

@@ -3,7 +3,7 @@
 `native` (pygrpc-native) runs HTTP/2 and gRPC outside the GIL and is used for masters; it forwards request streams to a
 grpcio server. `grpcio` supports everything on all platforms, and is used for workers, whose work is mostly streams, and
 for TLS. Both engines call the same handlers and behave in the same way for callers; every test of the wire runs on
-both.
+both. Python clients make their unary calls on a second port, see `direct`.
 """
 
 from __future__ import annotations
@@ -17,6 +17,8 @@ from importlib.util import find_spec
 from pyalluxio.errors import ConfigurationError, InvariantViolated
 from pyalluxio.wire import sasl_service
 from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.direct.call_frames import Offer
+from pyalluxio.wire.direct.direct_port import DirectPort
 from pyalluxio.wire.engine import Engine, Gate, ServerOptions
 from pyalluxio.wire.handlers import Handler, handlers_of
 from pyalluxio.wire.sasl import ChannelRegistry
@@ -30,7 +32,7 @@ STALE_CHECK_INTERVAL_S = 3600.0
 
 
 class Server:
-    """One listening port."""
+    """One RPC port, and the direct port that it offers."""
 
     def __init__(
         self,
@@ -43,8 +45,15 @@ class Server:
         options: ServerOptions | None = None,
         on_fatal: Callable[[InvariantViolated], None] | None = None,
         times: CallTimes | None = None,
+        direct_port: int | None = None,
     ) -> None:
-        """times   counts the calls"""
+        """
+        times        counts the calls
+        direct_port  for direct calls, 0: any free one; None: there is none, as with TLS and without authentication
+        """
+        self._direct_port = direct_port
+        self.direct: DirectPort | None = None
+        self.offer: Offer | None = None
         self._host = host
         self._requested_port = port
         self.port = 0
@@ -80,6 +89,27 @@ class Server:
             ) from error
         self._engine = engine
         self._purger = asyncio.create_task(self._purge_stale_channels(), name="sasl-stale-channels")
+        if self._direct_port is not None and self._sasl is not None and self._options.tls is None:
+            await self._open_direct(self._direct_port)
+
+    def announce(self, offer: Offer) -> None:
+        """Offer a direct port to the clients that authenticate from now on; it may be that of another process."""
+        self.offer = offer
+        if self._sasl is not None:
+            self._sasl.offer = offer
+
+    async def _open_direct(self, wanted_port: int) -> None:
+        direct = DirectPort(self._handlers, self.authenticator, self._options, self._on_fatal, self._times)
+        try:
+            port = await direct.start(self._host, wanted_port)
+        except (OSError, OverflowError) as error:
+            log.warning(
+                "Cannot listen on %s:%d (%s), so small calls take longer. Choose another direct port.",
+                *(self._host, wanted_port, error),
+            )
+        else:
+            self.direct = direct
+            self.announce(Offer(port, direct.secret, self.port))
 
     async def stop(self, grace_s: float = 1.0) -> None:
         """Refuse new calls, give current ones `grace_s`, and disconnect.
@@ -91,7 +121,7 @@ class Server:
         if self._engine is None:
             return
         engine, self._engine = self._engine, None
-        stopping = asyncio.ensure_future(engine.stop(grace_s))
+        stopping = asyncio.gather(*(part.stop(grace_s) for part in (engine, self.direct) if part is not None))
         idle = asyncio.ensure_future(self._gate.until_idle())
         try:
             await asyncio.wait((stopping, idle), return_when=asyncio.FIRST_COMPLETED)

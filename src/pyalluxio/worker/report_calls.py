@@ -99,7 +99,7 @@ class OneMaster(ReportCalls):
 
     async def _connect(self, authenticated: bool) -> None:
         """Authenticate within a separate time limit: a call's deadline may be long, since its reply may take long."""
-        if not authenticated:
+        if not authenticated or self._channel.is_authenticated:
             return
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):

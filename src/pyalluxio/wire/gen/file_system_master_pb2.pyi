@@ -785,14 +785,16 @@ class PersistCommandOptions(_message.Message):
     def __init__(self, persistFiles: _Optional[_Iterable[_Union[PersistFile, _Mapping]]] = ...) -> None: ...
 
 class PersistFile(_message.Message):
-    __slots__ = ("fileId", "blockIds", "tempUfsPath")
+    __slots__ = ("fileId", "blockIds", "tempUfsPath", "fileInfo")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     TEMPUFSPATH_FIELD_NUMBER: _ClassVar[int]
+    FILEINFO_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     blockIds: _containers.RepeatedScalarFieldContainer[int]
     tempUfsPath: str
-    def __init__(self, fileId: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., tempUfsPath: _Optional[str] = ...) -> None: ...
+    fileInfo: FileInfo
+    def __init__(self, fileId: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., tempUfsPath: _Optional[str] = ..., fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class FileSystemCommand(_message.Message):
     __slots__ = ("commandType", "commandOptions")

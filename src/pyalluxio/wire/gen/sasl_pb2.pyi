@@ -22,15 +22,23 @@ SIMPLE: ChannelAuthenticationScheme
 CUSTOM: ChannelAuthenticationScheme
 
 class SaslMessage(_message.Message):
-    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef")
+    __slots__ = ("messageType", "message", "clientId", "authenticationScheme", "channelRef", "directVersion", "directPort", "directSecret", "rpcPort")
     MESSAGETYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     CLIENTID_FIELD_NUMBER: _ClassVar[int]
     AUTHENTICATIONSCHEME_FIELD_NUMBER: _ClassVar[int]
     CHANNELREF_FIELD_NUMBER: _ClassVar[int]
+    DIRECTVERSION_FIELD_NUMBER: _ClassVar[int]
+    DIRECTPORT_FIELD_NUMBER: _ClassVar[int]
+    DIRECTSECRET_FIELD_NUMBER: _ClassVar[int]
+    RPCPORT_FIELD_NUMBER: _ClassVar[int]
     messageType: SaslMessageType
     message: bytes
     clientId: str
     authenticationScheme: ChannelAuthenticationScheme
     channelRef: str
-    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ...) -> None: ...
+    directVersion: int
+    directPort: int
+    directSecret: bytes
+    rpcPort: int
+    def __init__(self, messageType: _Optional[_Union[SaslMessageType, str]] = ..., message: _Optional[bytes] = ..., clientId: _Optional[str] = ..., authenticationScheme: _Optional[_Union[ChannelAuthenticationScheme, str]] = ..., channelRef: _Optional[str] = ..., directVersion: _Optional[int] = ..., directPort: _Optional[int] = ..., directSecret: _Optional[bytes] = ..., rpcPort: _Optional[int] = ...) -> None: ...

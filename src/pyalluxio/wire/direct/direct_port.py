@@ -1,0 +1,245 @@
+"""The server's side of direct calls: the same handlers as on the RPC port, without gRPC and its threads.
+
+Rule 1: a connection is served after its greeting, which must have the secret of this process's offer. Its user is
+        determined by the same rules as that of a channel.
+Rule 2: calls end as on gRPC: they are cancelled when their client cancels them or disconnects, and a stopping server
+        refuses new ones and gives the others some time.
+Rule 3: a client that does not read its replies is not read from either.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import inspect
+import logging
+import secrets
+from collections.abc import Awaitable, Sequence
+from typing import Any
+
+from google.protobuf.message import DecodeError
+
+from pyalluxio.errors import (
+    AlluxioError,
+    InvariantViolated,
+    RemoteProtocolError,
+    ResourceExhausted,
+    Status,
+    Unauthenticated,
+    Unavailable,
+    Unimplemented,
+)
+from pyalluxio.obs.request_id import current_request
+from pyalluxio.wire.call_times import CallTimes, now_s
+from pyalluxio.wire.direct import call_frames
+from pyalluxio.wire.direct.call_frames import FrameReader, frame
+from pyalluxio.wire.direct.frame_socket import FrameSocket
+from pyalluxio.wire.engine import Fatal, ServerOptions
+from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.handlers import Call, Handler, ended_by_server, serialize
+from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.sasl_service import Authenticator
+from pyalluxio.wire.status import describe
+
+log = logging.getLogger(__name__)
+
+GREETING_TIMEOUT_S = 5.0
+GREETING_BYTES_MAX = 4096
+# Further clients use gRPC. Each link takes a descriptor, which files and gRPC's connections need more.
+LINKS_MAX = 256
+CANCELLED_WITHIN_S = 1.0
+_STOPPING = "The server is stopping."
+
+
+class DirectPort:
+    """Serves the unary handlers of a table."""
+
+    def __init__(
+        self,
+        handlers: Sequence[Handler],
+        authenticator: Authenticator,
+        options: ServerOptions,
+        on_fatal: Fatal,
+        times: CallTimes,
+    ) -> None:
+        self.handlers = {
+            handler.method.path: handler
+            for handler in handlers
+            if not (handler.method.client_streaming or handler.method.server_streaming)
+        }
+        self.options = options
+        self.times = times
+        self.secret = secrets.token_bytes(16)
+        self.links: set[_Link] = set()
+        self.is_stopping = False
+        self._authenticator = authenticator
+        self._on_fatal = on_fatal
+        self._server: asyncio.Server | None = None
+
+    async def start(self, host: str, port: int) -> int:
+        """Listen, and return the port; 0 takes any free one. Raises OSError."""
+        loop = asyncio.get_running_loop()
+        self._server = await loop.create_server(lambda: _Link(self), host.strip("[]"), port)
+        return int(self._server.sockets[0].getsockname()[1])
+
+    async def stop(self, grace_s: float) -> None:
+        """Refuse new calls, give current ones `grace_s`, then end them with UNAVAILABLE and disconnect."""
+        self.is_stopping = True
+        if self._server is not None:
+            self._server.close()
+        if tasks := [task for link in self.links for task in link.tasks.values()]:
+            _, late = await asyncio.wait(tasks, timeout=grace_s)
+            for task in late:
+                task.cancel(Unavailable(_STOPPING))
+            if late:
+                await asyncio.wait(late, timeout=CANCELLED_WITHIN_S)
+        for link in list(self.links):
+            link.close()
+
+    def identify(self, greeting: bytes) -> Identity:
+        """Return the user of a new link. Raises Unauthenticated."""
+        try:
+            message = sasl_pb2.SaslMessage.FromString(greeting)
+        except DecodeError:
+            raise Unauthenticated("The greeting is not a SaslMessage.") from None
+        if not hmac.compare_digest(message.directSecret, self.secret):
+            raise Unauthenticated("This port was not offered by this process; authenticate on its RPC port first.")
+        return self._authenticator.authenticate(message)
+
+    def failed(self, handler: Handler, error: Exception) -> tuple[Status, str]:
+        """Count a failed call, and return its status and text."""
+        status, text = describe(error, handler.method.path)
+        self.times.failed(handler.method.name, status)
+        if isinstance(error, InvariantViolated) and self._on_fatal is not None:
+            self._on_fatal(error)
+        return status, text
+
+
+class _Link(asyncio.Protocol):
+    """One client's connection; it is also the `Caller` of its calls."""
+
+    def __init__(self, port: DirectPort) -> None:
+        self.tasks: dict[int, asyncio.Task[None]] = {}
+        self._port = port
+        self._loop = asyncio.get_running_loop()
+        self._reader = FrameReader(GREETING_BYTES_MAX)
+        self._identity: Identity | None = None
+
+    def peer(self) -> str:
+        return self._peer
+
+    def auth_context(self) -> Any:
+        return {}
+
+    def close(self) -> None:
+        self._socket.flush()
+        self._socket.transport.close()
+
+    # --- the connection --------------------------------------------------------------------------------------------
+
+    def connection_made(self, transport: Any) -> None:
+        port, options = self._port, self._port.options
+        host, number = (transport.get_extra_info("peername") or ("", 0))[:2]
+        self._peer = f"ipv6:[{host}]:{number}" if ":" in host else f"ipv4:{host}:{number}"
+        self._socket = FrameSocket(transport, options.keepalive_time_ms, options.keepalive_timeout_ms)
+        self._greeting_timer = self._loop.call_later(GREETING_TIMEOUT_S, transport.abort)
+        if port.is_stopping or len(port.links) >= LINKS_MAX:
+            transport.abort()
+        else:
+            port.links.add(self)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._greeting_timer.cancel()
+        self._port.links.discard(self)
+        for task in self.tasks.values():
+            self._loop.call_soon(task.cancel)
+
+    def pause_writing(self) -> None:
+        self._socket.transport.pause_reading()
+
+    def resume_writing(self) -> None:
+        if not self._socket.transport.is_closing():
+            self._socket.transport.resume_reading()
+
+    def data_received(self, data: bytes) -> None:
+        try:
+            frames = self._reader.feed(data)
+            for number, code, head, body in frames:
+                if self._identity is None:
+                    self._greet(code, body)
+                elif code == call_frames.CALL and number not in self.tasks:
+                    self._begin(number, head, body, self._identity, is_alone=len(frames) == 1)
+                elif code != call_frames.CANCEL:
+                    raise RemoteProtocolError(f"Frame {number} with code {code} is neither a new call nor its end.")
+                elif task := self.tasks.get(number):
+                    # Not at once: a task that has not begun would end without cleaning up.
+                    self._loop.call_soon(task.cancel)
+        except AlluxioError as error:
+            log.debug("The direct link of %s is closed: %s", self._peer, error)
+            self._socket.send(frame(0, error.status, str(error).encode()), more_may_follow=False)
+            self.close()
+
+    def _greet(self, code: int, body: bytes) -> None:
+        if code != call_frames.GREETING:
+            raise Unauthenticated("A direct link must begin with a greeting.")
+        self._identity = self._port.identify(body)
+        self._greeting_timer.cancel()
+        self._reader.body_bytes_max = call_frames.REQUEST_BYTES_MAX
+        self._socket.send(frame(0, call_frames.OK), more_may_follow=False)
+
+    # --- calls -----------------------------------------------------------------------------------------------------
+
+    def _begin(self, number: int, head: bytes, payload: bytes, identity: Identity, *, is_alone: bool) -> None:
+        port, began_s = self._port, now_s()
+        path, headers = call_frames.parse_head(head)
+        handler = port.handlers.get(path)
+        if handler is None or port.is_stopping:
+            error = Unavailable(_STOPPING) if port.is_stopping else Unimplemented(f"{path[1:]} is not served here.")
+            self._socket.send(frame(number, error.status, str(error).encode()), more_may_follow=not is_alone)
+            return
+        port.times.direct_count += 1
+        call = Call(identity, None, headers, self)
+        current_request.set(call)
+        try:
+            self._check_limits(handler, payload)
+            response = handler.function(handler.parse(payload), call)
+            if type(response) is not bytes and inspect.isawaitable(response):
+                self.tasks[number] = self._loop.create_task(self._answer(number, handler, response, began_s))
+                return
+            reply = frame(number, call_frames.OK, serialize(response))
+        except Exception as error:
+            reply = self._failure(number, handler, error)
+        self._socket.send(reply, more_may_follow=not is_alone)
+        port.times.of(handler.method.name).observe(now_s() - began_s)
+
+    def _check_limits(self, handler: Handler, payload: bytes) -> None:
+        options = self._port.options
+        if len(payload) > options.inbound_message_bytes_max:
+            raise ResourceExhausted(
+                f"The message of {len(payload)} bytes to {handler.method.name} is larger than "
+                f"{options.inbound_message_bytes_max} bytes."
+            )
+        if len(self.tasks) >= options.concurrent_streams_max:
+            raise Unavailable(f"This connection has {len(self.tasks)} calls in progress, the maximum; try again.")
+
+    async def _answer(self, number: int, handler: Handler, response: Awaitable[Any], began_s: float) -> None:
+        reply = b""
+        try:
+            reply = frame(number, call_frames.OK, serialize(await response))
+        except Exception as error:
+            reply = self._failure(number, handler, error)
+        except asyncio.CancelledError as cancelled:
+            reason = ended_by_server(cancelled)
+            if reason is None:
+                reply = frame(number, Status.CANCELLED, b"The call was cancelled.")
+            else:
+                reply = self._failure(number, handler, reason)
+            raise
+        finally:
+            del self.tasks[number]
+            self._socket.send(reply, more_may_follow=bool(self.tasks))
+            self._port.times.of(handler.method.name).observe(now_s() - began_s)
+
+    def _failure(self, number: int, handler: Handler, error: Exception) -> bytes:
+        status, text = self._port.failed(handler, error)
+        return frame(number, status, text.encode())

@@ -1,0 +1,327 @@
+"""Direct calls between a real channel and a real server: they must end exactly as calls by gRPC do."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import AsyncIterator, Callable
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from pyalluxio.client.leader import is_unreachable
+from pyalluxio.errors import (
+    Cancelled,
+    DeadlineExceeded,
+    Internal,
+    NotFound,
+    NotLeader,
+    RemoteProtocolError,
+    ResourceExhausted,
+    Status,
+    Unavailable,
+    Unimplemented,
+)
+from pyalluxio.obs.request_id import Named, current_request
+from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.direct import call_frames, direct_link, direct_port
+from pyalluxio.wire.direct.call_frames import FrameReader, frame
+from pyalluxio.wire.gen import file_system_master_pb2 as pb
+from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.methods import method
+from pyalluxio.wire.sasl import Impersonation, build_plain
+from pyalluxio.wire.sasl_service import Authenticator
+from pyalluxio.wire.server import Server
+from tests.waiting import until
+from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
+
+GET_STATUS, EXISTS = method(FILE_SERVICE, "GetStatus"), method(FILE_SERVICE, "Exists")
+HANG = pb.ExistsPRequest(path="/hang")
+
+
+@pytest.fixture
+def engine() -> str:
+    return "native"
+
+
+@pytest.fixture
+def times() -> CallTimes:
+    return CallTimes()
+
+
+@pytest.fixture
+async def server(start_server: Callable[..., Any], files: Files, times: CallTimes) -> Any:
+    rules = Authenticator(impersonation=Impersonation.of({"hive": {"bob"}}, {}))
+    return await start_server(all_handlers(files), authenticator=rules, times=times, direct_port=0)
+
+
+def links_of(server: Server) -> list[Any]:
+    assert server.direct is not None
+    return list(server.direct.links)
+
+
+async def use_often(channel: Channel) -> None:
+    """Make enough calls for a link, and wait for the attempt to open it."""
+    await channel.connect()
+    for _ in range(direct_link.CALLS_BEFORE_LINK):
+        await channel.unary(GET_STATUS, status_request("/a"), 30)
+    await until(lambda: not any(task.get_name() == "direct-link" for task in asyncio.all_tasks()))
+
+
+async def linked(channel: Channel) -> Channel:
+    """Return a channel that has a link, and can no longer make calls by gRPC."""
+    await use_often(channel)
+    channel._stub = None  # type: ignore[assignment, method-assign]
+    return channel
+
+
+@pytest.fixture
+async def channel(open_channel: Callable[..., Channel]) -> Channel:
+    return await linked(open_channel(user="alice"))
+
+
+async def hanging(channel: Channel, files: Files, timeout_s: float = 60) -> asyncio.Task[Any]:
+    call = asyncio.create_task(channel.unary(EXISTS, HANG, timeout_s))
+    await until(files.started.is_set)
+    return call
+
+
+# --- calls ------------------------------------------------------------------------------------------------------------
+
+
+async def test_each_link_has_its_own_user(open_channel: Callable[..., Channel], channel: Channel) -> None:
+    acting = await linked(open_channel(user="hive", impersonated="bob"))
+    for one, users in ((channel, ("alice", "alice")), (acting, ("bob", "hive"))):
+        info = (await one.unary(GET_STATUS, status_request("/a"), 30)).fileInfo
+        assert (info.owner, info.group) == users
+
+
+async def test_replies_reach_their_own_calls(channel: Channel, files: Files) -> None:
+    """Some are sent at once, some by a task, and one never; large ones arrive in parts."""
+    never = await hanging(channel, files)
+    paths = [f"/{number}" + "x" * (number % 7) ** 5 for number in range(100)]
+    statuses = asyncio.gather(*(channel.unary(GET_STATUS, status_request(path), 30) for path in paths))
+    missing = asyncio.gather(*(channel.unary(EXISTS, pb.ExistsPRequest(path=p), 30) for p in ["/missing", "/a"] * 50))
+    assert [reply.fileInfo.path for reply in await statuses] == paths
+    assert [reply.exists for reply in await missing] == [False, True] * 50
+    never.cancel()
+
+
+async def test_errors_keep_their_type_and_request_and_are_counted(channel: Channel, times: CallTimes) -> None:
+    token = current_request.set(Named("nightly:17"))
+    try:
+        assert (await channel.unary(GET_STATUS, status_request("/id"), 30)).fileInfo.owner == "nightly:17"
+        with pytest.raises(NotFound, match='Path "/missingü" does not exist') as refused:
+            await channel.unary(GET_STATUS, status_request("/missingü"), 30)
+    finally:
+        current_request.reset(token)
+    assert refused.value.__notes__ == [f"This was request nightly:17 to {channel.address}."]
+    with pytest.raises(Internal, match="ZeroDivisionError"):
+        await channel.unary(method(FILE_SERVICE, "Remove"), pb.DeletePRequest(), 30)
+    with pytest.raises(Unimplemented, match="Rename is not implemented"):
+        await channel.unary(method(FILE_SERVICE, "Rename"), pb.RenamePRequest(), 30)
+    with pytest.raises(Unimplemented, match="Newer is not served here"):
+        await channel.unary(GET_STATUS._replace(path="/a.Service/Newer"), b"", 30)
+    assert times.failures == {("GetStatus", "NOT_FOUND"): 1, ("Remove", "INTERNAL"): 1, ("Rename", "UNIMPLEMENTED"): 1}
+    assert sum(times.of("GetStatus").counts) == direct_link.CALLS_BEFORE_LINK + 2
+
+
+async def test_a_large_reply_fails_only_its_own_call(open_channel: Callable[..., Channel]) -> None:
+    channel = await linked(open_channel(inbound_message_bytes_max=1000))
+    with pytest.raises(ResourceExhausted, match="larger than 1000 bytes"):
+        await channel.unary(GET_STATUS, status_request("/" + "x" * 1000), 30)
+    assert (await channel.unary(GET_STATUS, status_request("/a"), 30)).fileInfo.path == "/a"
+
+
+async def test_calls_beyond_the_limits_of_a_link_use_grpc(open_channel: Callable[..., Channel], server: Server) -> None:
+    channel = open_channel()
+    await use_often(channel)
+    large = "/" + "x" * call_frames.REQUEST_BYTES_MAX
+    assert (await channel.unary(GET_STATUS, status_request(large), 30)).fileInfo.path == large
+    calls = [asyncio.create_task(channel.unary(EXISTS, HANG, 60)) for _ in range(direct_link.CALLS_MAX + 5)]
+    await until(lambda: len(links_of(server)[0].tasks) == direct_link.CALLS_MAX)
+    assert (await channel.unary(GET_STATUS, status_request("/a"), 30)).fileInfo.path == "/a"
+    assert len(links_of(server)[0].tasks) == direct_link.CALLS_MAX
+    for call in calls:
+        call.cancel()
+
+
+# --- their ends -------------------------------------------------------------------------------------------------------
+
+
+async def test_a_cancelled_call_is_cancelled_on_the_server(channel: Channel, files: Files) -> None:
+    """It might hold a lock there."""
+    (await hanging(channel, files)).cancel()
+    await until(files.cancelled.is_set)
+    assert (await channel.unary(GET_STATUS, status_request("/a"), 30)).fileInfo.path == "/a"
+
+
+async def test_a_call_ends_at_its_deadline_on_both_sides(channel: Channel, files: Files) -> None:
+    with pytest.raises(DeadlineExceeded, match=r"did not answer Exists within 0\.05 s"):
+        await channel.unary(EXISTS, HANG, 0.05)
+    await until(files.cancelled.is_set)
+
+
+async def test_closing_the_channel_ends_calls_and_link(channel: Channel, server: Server, files: Files) -> None:
+    call = await hanging(channel, files)
+    await channel.close()
+    with pytest.raises(Cancelled, match="closed on this side"):
+        await call
+    await until(lambda: files.cancelled.is_set() and not links_of(server))
+
+
+async def test_the_server_ends_a_call_with_its_reason(channel: Channel, server: Server, files: Files) -> None:
+    """A leader does so when it loses the leadership."""
+    call = await hanging(channel, files)
+    for task in links_of(server)[0].tasks.values():
+        task.cancel(NotLeader("Ask h2."))
+    with pytest.raises(Unavailable, match=r"^Ask h2\."):
+        await call
+
+
+async def test_a_stopping_server_ends_late_calls(channel: Channel, server: Server, files: Files) -> None:
+    call = await hanging(channel, files)
+    await server.stop(0.1)
+    with pytest.raises(Unavailable, match="The server is stopping"):
+        await call
+
+
+async def test_a_broken_link_is_opened_again(
+    open_channel: Callable[..., Channel], server: Server, files: Files
+) -> None:
+    """Its calls must fail so that they are repeated; the following ones use gRPC meanwhile."""
+    channel = open_channel()
+    await use_often(channel)
+    call = await hanging(channel, files)
+    links_of(server)[0].close()
+    with pytest.raises(Unavailable) as broken:
+        await call
+    assert is_unreachable(broken.value)
+    await use_often(await linked(channel))
+
+
+async def test_calls_end_after_the_authentication(
+    channel: Channel, files: Files, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Only gRPC's keepalive notices a server whose process hangs, and it ends that stream."""
+    monkeypatch.setattr(direct_link, "LAST_CALLS_S", 0.05)
+    call = await hanging(channel, files)
+    channel._sasl.cancel()
+    with pytest.raises(Unavailable, match="does not answer"):
+        await call
+
+
+# --- without a link ---------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+async def silent_port() -> AsyncIterator[int]:
+    """A port that accepts connections, and never answers."""
+    with socket.create_server(("127.0.0.1", 0)) as port:
+        yield port.getsockname()[1]
+
+
+async def test_a_blocked_port_delays_no_call_and_is_logged_once(
+    open_channel: Callable[..., Channel],
+    server: Server,
+    silent_port: int,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    monkeypatch.setattr(direct_link, "OPEN_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(direct_link, "OPEN_AGAIN_AFTER_S", 0)
+    caplog.set_level(logging.INFO, direct_link.__name__)
+    assert server.offer is not None
+    server.announce(server.offer._replace(port=silent_port))
+    channel = open_channel()
+    await use_often(channel)
+    await use_often(channel)
+    assert caplog.messages == [
+        f"Calls to {channel.address} use gRPC, which is slower: cannot use its port {silent_port} (no answer)."
+    ]
+
+
+async def test_a_taken_port_does_not_stop_the_server(
+    start_server: Callable[..., Any], files: Files, silent_port: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    server = await start_server(all_handlers(files), direct_port=silent_port)
+    channel = Channel(f"127.0.0.1:{server.port}")
+    await use_often(channel)
+    await channel.close()
+    assert f"Cannot listen on 127.0.0.1:{silent_port}" in caplog.text
+
+
+@pytest.mark.parametrize("why", ["switched off", "behind a tunnel", "another process", "too many links"])
+async def test_calls_use_grpc(server: Server, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
+    assert server.offer is not None
+    changes: dict[str, Any] = {"behind a tunnel": {"rpc_port": 1}, "another process": {"secret": b"old"}}
+    server.announce(server.offer._replace(**changes.get(why, {})))
+    if why == "too many links":
+        monkeypatch.setattr(direct_port, "LINKS_MAX", 0)
+    channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(direct_calls=why != "switched off"))
+    await use_often(channel)
+    await use_often(channel)
+    await until(lambda: not links_of(server))
+    await channel.close()
+
+
+def greeting(secret: bytes, user: str = "alice", impersonated: str = "") -> bytes:
+    message = sasl_pb2.SaslMessage(
+        authenticationScheme=sasl_pb2.SIMPLE, message=build_plain(user, impersonated), directSecret=secret
+    )
+    return frame(0, call_frames.GREETING, message.SerializeToString())
+
+
+@pytest.mark.parametrize(
+    ("first", "status"),
+    [
+        pytest.param(lambda secret: b"", Status.UNAUTHENTICATED, id="no greeting"),
+        pytest.param(lambda secret: greeting(b""), Status.UNAUTHENTICATED, id="no secret"),
+        pytest.param(lambda secret: greeting(secret, "alice", "bob"), Status.UNAUTHENTICATED, id="impersonation"),
+        pytest.param(lambda secret: frame(0, call_frames.GREETING, b"\xff"), Status.UNAUTHENTICATED, id="garbage"),
+        pytest.param(lambda secret: b"GET / HTTP/1.1\r\n\r\n", Status.INVALID_ARGUMENT, id="a browser"),
+    ],
+)
+async def test_nothing_is_served_before_a_valid_greeting(
+    server: Server, times: CallTimes, first: Callable[[bytes], bytes], status: Status
+) -> None:
+    """The port would otherwise be open to hosts that a firewall keeps from the RPC port."""
+    assert server.offer is not None
+    reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
+    writer.write(first(server.offer.secret) + frame(1, call_frames.CALL, b"", GET_STATUS.path.encode()))
+    replies = FrameReader(1000).feed(await asyncio.wait_for(reader.read(), 30))
+    writer.close()
+    assert ([reply[:2] for reply in replies], times.called) == ([(0, status)], {})
+
+
+async def test_a_silent_connection_is_closed(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would keep one of the limited places."""
+    monkeypatch.setattr(direct_port, "GREETING_TIMEOUT_S", 0.05)
+    assert server.offer is not None
+    reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
+    assert await asyncio.wait_for(reader.read(), 30) == b""
+    writer.close()
+
+
+# --- frames -----------------------------------------------------------------------------------------------------------
+
+FRAMES = st.tuples(st.integers(0, call_frames.NUMBER_MAX), st.integers(0, 255), st.binary(), st.binary())
+
+
+@given(st.lists(FRAMES), st.lists(st.integers(0, 40)))
+def test_frames_survive_any_cuts(frames: list[call_frames.Frame], lengths: list[int]) -> None:
+    data = b"".join(frame(number, code, body, head) for number, code, head, body in frames)
+    reader, found = FrameReader(1 << 20), []
+    for length in [*lengths, len(data)]:
+        found += reader.feed(data[:length])
+        data = data[length:]
+    assert found == frames
+
+
+def test_a_long_frame_is_refused_before_it_has_arrived() -> None:
+    with pytest.raises(RemoteProtocolError, match="11 bytes is larger than 10"):
+        FrameReader(10).feed(frame(1, call_frames.CALL, bytes(11))[:-11])
