@@ -70,6 +70,13 @@ class UfsContract:
     def store(self, root: str) -> Ufs:
         raise NotImplementedError
 
+    async def test_a_whole_file_is_written_in_one_call(self, store: Ufs, root: str) -> None:
+        await store.write(f"{root}/a/file", b"an older, longer version")
+        status = await store.write(f"{root}/a/file", b"data", CreateOptions(mode=0o640, length_bytes=4))
+        assert status is not None and status == await store.status(f"{root}/a/file")
+        assert await store.read(f"{root}/a/file", 0, 100) == b"data"
+        assert [child.name for child in await store.list(f"{root}/a") or ()] == ["file"]
+
     async def test_written_file_reads_back(self, store: Ufs, root: str) -> None:
         """A persisted file with changed or missing bytes is data loss."""
         writer = await store.create(f"{root}/a/b/file", CreateOptions(mode=0o640))

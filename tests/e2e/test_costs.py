@@ -7,6 +7,7 @@ import re
 import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -17,6 +18,7 @@ from pyalluxio import FileSystem
 from pyalluxio.client.block_reader import RemoteBlockReader
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK, Connection
 from tests.e2e import quorum
 from tests.e2e.cluster import HOST, Cluster
 from tests.generated_bucket import Folder, content, generated_bucket
@@ -46,13 +48,16 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def fs(served: Cluster) -> Iterator[FileSystem]:
     with served.file_system() as files:
         files.write_bytes("/small", bytes(4096))
+        for number in range(2 * CALLS_BEFORE_LINK):
+            files.write_bytes(f"/first{number}", b"x")
         yield files
 
 
-def metric(served: Cluster, name: str) -> float:
+def metric(served: Cluster, name: str, absent: float | None = None) -> float:
     port = served.master.properties["alluxio.master.web.port"]
     with urllib.request.urlopen(f"http://{HOST}:{port}/metrics/prometheus/", timeout=30) as page:
-        return float(re.findall(rf"^{name} (\S+)", page.read().decode(), re.MULTILINE)[0])
+        found = re.findall(rf"^{re.escape(name)} (\S+)", page.read().decode(), re.MULTILINE)
+    return float(found[0]) if found or absent is None else absent
 
 
 def test_masters_use_direct_links(served: Cluster) -> None:
@@ -69,7 +74,7 @@ def test_masters_use_direct_links(served: Cluster) -> None:
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),
             2,
-            "CreateFile CreateLocalBlock CompleteFile",
+            "CreateFile gRPC:CreateLocalBlock CompleteFile",
             id="block",
         ),
     ],
@@ -84,13 +89,33 @@ def test_commits_and_round_trips(
 ) -> None:
     """Rounded, since masters and clients also have work of their own now and then."""
     sent: Counter[str] = Counter()
-    stub = Channel._stub
-    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([rpc.name]) or stub(self, rpc))
+    stub, direct = Channel._stub, Connection.call
+    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([f"gRPC:{rpc.name}"]) or stub(self, rpc))
+    monkeypatch.setattr(
+        Connection, "call", lambda self, rpc, *more: sent.update([rpc.name]) or direct(self, rpc, *more)
+    )
     before = metric(served, "alluxio_journal_commit_seconds_count")
     for number in range(CALLS):
         call(fs, number)
     assert round((metric(served, "alluxio_journal_commit_seconds_count") - before) / CALLS) == commits
     assert +Counter({name: round(count / CALLS) for name, count in sent.items()}) == Counter(requests.split())
+
+
+def test_a_worker_commits_small_blocks_by_direct_calls(served: Cluster, fs: FileSystem) -> None:
+    """With the client's two, a master gets three calls for each file."""
+    before = metric(served, "alluxio_rpc_direct_calls_total")
+    for number in range(CALLS):
+        fs.write_bytes(f"/direct{number}", b"x")
+    assert metric(served, "alluxio_rpc_direct_calls_total") - before > 2.5 * CALLS
+
+
+def test_small_files_are_persisted_without_a_call_for_each(served: Cluster, fs: FileSystem) -> None:
+    paths = [f"/stored/{number}" for number in range(CALLS)]
+    fs.write_many({path: path.encode() for path in paths}, recursive=True, write_type="ASYNC_THROUGH")
+    wait_until(lambda: all(file.is_persisted for file in fs.list_status("/stored")), 60)
+    assert metric(served, 'alluxio_rpc_seconds_count{method="GetFileInfo"}', absent=0) == 0
+    stored = [Path(file.ufs_path).read_text() for file in fs.list_status("/stored")]
+    assert sorted(stored) == sorted(paths)
 
 
 @pytest.mark.parametrize("data", [b"", b"ab", b"abcd"])

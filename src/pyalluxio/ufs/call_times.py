@@ -57,6 +57,8 @@ def timed(ufs: U, times: UfsCallTimes) -> U:
     """Count the calls of an under storage from now on; return the same object."""
     for method, name in OFFICIAL_NAMES.items():
         setattr(ufs, method, _Timed(ufs, method, name, times))
+    if hasattr(ufs, "publish"):
+        setattr(ufs, "publish", _Timed(ufs, "publish", OFFICIAL_NAMES["rename_file"], times))  # noqa: B010 - a method
     # Others list with `list`, which is counted already.
     if type(ufs).children is not Ufs.children:
         setattr(ufs, "tree", _TimedPages(ufs, "tree", OFFICIAL_NAMES["list"], times))  # noqa: B010 - a method

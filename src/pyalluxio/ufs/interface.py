@@ -258,6 +258,17 @@ class Ufs(ABC):
     async def create(self, path: str, options: CreateOptions = DEFAULT_FILE) -> UfsWriter:
         """Create a file and return its writer; without `create_parents` a missing parent raises UfsFileDoesNotExist."""
 
+    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
+        """Store a whole file, like `create`; return its status, None if it was deleted right away."""
+        writer = await self.create(path, options)
+        try:
+            await writer.write(data)
+            await writer.close()
+        except BaseException:
+            await writer.abort()
+            raise
+        return await self.status(path)
+
     @abstractmethod
     async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
         """Create a directory; False if it exists already. A file of that name raises AlreadyExists."""

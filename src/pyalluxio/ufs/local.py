@@ -139,6 +139,17 @@ class LocalUfs(Ufs):
         )
         return _LocalWriter(where, names[-1], descriptor, self.root)
 
+    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
+        return await self._run(_write_file, local_path(path), data, options, self.root)
+
+    async def publish(self, source: str, target: str, options: CreateOptions) -> UfsStatus | None:
+        """Give a written file its final name, durably, in one step on a thread; return its status.
+
+        Returns None, without any change, unless this is the usual case: the file has the length and the attributes in
+        `options`, and the name is free, in a folder of the same file system that gives no group to its files.
+        """
+        return await self._change(_publish_written, local_path(source), local_path(target), options)
+
     async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
         return await self._run(_make_directory, local_path(path), options, self.root)
 
@@ -594,6 +605,43 @@ def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:
         raise
 
 
+def _write_file(path: str, data: bytes, options: CreateOptions, root: str) -> UfsStatus | None:
+    temporary = temporary_name(path)
+    descriptor = _open_for_write(path, [temporary], options, root)
+    try:
+        _write_all(descriptor, data, path)
+    except OSError:
+        _discard(descriptor, temporary)
+        raise
+    _publish(descriptor, temporary, path, root, only_new=False)
+    return _status(path, root)
+
+
+def _publish_written(source: str, target: str, options: CreateOptions) -> UfsStatus | None:
+    folder, name = os.path.split(target)
+    try:
+        status = _as_status(name, os.lstat(source))
+        found = CreateOptions(status.owner, status.group, status.mode, length_bytes=status.length_bytes)
+        if found != options or os.stat(folder).st_mode & stat.S_ISGID or os.path.lexists(target):
+            return None
+        os.rename(source, target)
+    except OSError:
+        return None  # the caller takes the single steps, and reports their errors
+    _sync_name(target)
+    return status
+
+
+def _sync_name(path: str) -> None:
+    """Make the name of a published file survive a power cut, after which the cache may have dropped the file.
+
+    A failure is only logged: the file has its name, and would be left behind if the rename counted as failed.
+    """
+    try:
+        _sync_directory(os.path.dirname(path))
+    except OSError as error:
+        log.warning("The name of %s may be lost in a power cut: its folder cannot be synced (%s).", path, error)
+
+
 def _can_move(source: str, path: str, root: str) -> bool:
     """Create the folder of `source`; return whether a file may be written there and be renamed to `path`.
 
@@ -773,6 +821,8 @@ def _rename_file(source: str, target: str) -> None:
     if is_temporary(source):
         _take_group(source, found, os.path.dirname(target))
     _move(source, target, move_file)
+    if is_temporary(source):
+        _sync_name(target)
 
 
 def _take_group(path: str, found: os.stat_result, folder: str) -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from functools import lru_cache
 
 PERSISTENCE_FOLDER = ".alluxio_ufs_persistence"
 _BLOCKS_FOLDER = ".alluxio_ufs_blocks.alluxio.0x1D91AC0E01AB0165.tmp"
@@ -30,6 +31,7 @@ def file_id_of(name: str, cluster_id: str) -> int | None:
     return int(found[1]) if found is not None and found[2] == _mark(cluster_id) else None
 
 
+@lru_cache(maxsize=4)
 def _mark(cluster_id: str) -> str:
     return hashlib.sha256(cluster_id.encode()).hexdigest()[:16].upper()
 

@@ -45,11 +45,15 @@ CALL_TIMEOUT_S = 60.0
 
 
 class PersistOrder(Struct, frozen=True):
-    """A file to be written to `temp_ufs_path`: its blocks, in order; if empty, they must be requested."""
+    """A file to be written to `temp_ufs_path`: its blocks, in order; if empty, they must be requested.
+
+    info  its FileInfo message at the time of the order; None: it must be requested
+    """
 
     file_id: int
     block_ids: tuple[int, ...]
     temp_ufs_path: str
+    info: Any = None
 
 
 class MasterLink(ReportCalls):
@@ -274,4 +278,12 @@ class MasterLink(ReportCalls):
         if reply.command.commandType != common_pb2.Persist:
             return []
         files = reply.command.commandOptions.persistOptions.persistFiles
-        return [PersistOrder(item.fileId, tuple(item.blockIds), item.tempUfsPath) for item in files]
+        return [
+            PersistOrder(
+                item.fileId,
+                tuple(item.blockIds),
+                item.tempUfsPath,
+                item.fileInfo if item.HasField("fileInfo") else None,
+            )
+            for item in files
+        ]

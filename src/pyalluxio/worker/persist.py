@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing, suppress
 from typing import Any
 
 from pyalluxio.client.retry import RETRYABLE
@@ -39,6 +40,10 @@ FILES_MAX = 1024  # further ones wait at the master
 # Together less than the time after which the master assigns the file again, perhaps to another worker.
 RETRY_PAUSES_S = (1.0, 2.0, 4.0, 8.0, 16.0)
 REFUSED_PAUSE_S = 30.0
+# A report costs the master two commits, however many files it has. So it waits this long for files that are queued.
+GATHER_S = 0.05
+# With fewer new files than this, the master has no backlog, and the next ones are fetched together.
+BACKLOG_FILES = 32
 _COPY_BYTES = 4 << 20
 
 
@@ -69,6 +74,7 @@ class Persister:
         self._reasons: dict[int, str] = {}  # why files were not written, for the next report
         self._tasks = ParallelTasks("persist", TASKS_MAX, self._work)
         self._something_is_done = asyncio.Event()
+        self._is_idle = asyncio.Event()
 
     def start(self) -> None:
         self._tasks.start()
@@ -81,12 +87,12 @@ class Persister:
         await self._tasks.watch()
 
     async def run(self) -> None:
-        """Report and fetch assignments until cancelled, and at once when a file is done."""
+        """Report and fetch assignments until cancelled, and soon after a file is done."""
         failing = False
         while True:
-            pause_s = self._interval_s
+            pause_s, count = self._interval_s, 0
             try:
-                await self.exchange()
+                count = await self.exchange()
                 failing = False
             except AlluxioError as error:
                 # An official master has this call, but replies INTERNAL: its own job service persists files.
@@ -95,17 +101,26 @@ class Persister:
                 if not failing:
                     log.warning("Cannot fetch the list of files to persist: %s", error)
                 failing = True
-            self._something_is_done.clear()
-            try:
+            if failing or not self._done:
+                self._something_is_done.clear()
+            with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self._something_is_done.wait()
-            except TimeoutError:
-                continue
+                await self._gather(has_backlog=count >= BACKLOG_FILES)
 
-    async def exchange(self) -> None:
-        """Report completed files and queue assigned ones."""
+    async def _gather(self, *, has_backlog: bool) -> None:
+        """Let more files be written before the next report. Raises TimeoutError."""
+        if not has_backlog:
+            await asyncio.sleep(GATHER_S)
+        elif self._busy:
+            self._is_idle.clear()
+            async with asyncio.timeout(GATHER_S):
+                await self._is_idle.wait()
+
+    async def exchange(self) -> int:
+        """Report completed files and queue assigned ones; return how many were assigned."""
         if not self._worker_id():
-            return
+            return 0
         reported = dict(self._done)
         failed, self._reasons = self._reasons, {}
         orders = await self._link.files_to_persist(self._worker_id(), reported, failed, self._timeout_s)
@@ -115,6 +130,7 @@ class Persister:
             if order.file_id not in self._busy and order.file_id not in self._done and len(self._busy) < FILES_MAX:
                 self._busy.add(order.file_id)
                 self._queue.put_nowait(order)
+        return len(orders)
 
     async def _work(self) -> None:
         while True:
@@ -151,30 +167,35 @@ class Persister:
     def _leave(self, file_id: int) -> None:
         self._busy.discard(file_id)
         self._failures.pop(file_id, None)
+        if not self._busy:
+            self._is_idle.set()
 
     async def persist(self, order: PersistOrder) -> str | None:
         """Write one file; return its fingerprint, or None if the file was deleted meanwhile."""
-        file_id, path = order.file_id, order.temp_ufs_path
-        info = await self._file(file_id)
+        # A further attempt may have another mount, and a large file is worth the question whether it still exists.
+        is_known = order.info is not None and order.info.length <= _COPY_BYTES and order.file_id not in self._failures
+        info = order.info if is_known else await self._file(order.file_id)
         if info is None:
             return None
-        mount = await self._mounts.get(info.mountId)
-        options = CreateOptions(info.owner, info.group, info.mode & 0o777, length_bytes=info.length)
-        writer = await mount.ufs.create(path, options)
         try:
-            written = 0
-            for block_id in order.block_ids or info.blockIds:
-                written += await self._copy_block(BlockId(block_id), writer, mount)
-            if written != info.length:
-                raise Unavailable(f"File {file_id} has {info.length} bytes; its blocks here have {written}.")
-            await writer.close()
-        except BaseException:
-            await writer.abort()
+            return await self._write(order, info)
+        except BlockDoesNotExist:
+            if is_known and await self._file(order.file_id) is None:
+                return None
             raise
-        status = await mount.ufs.status(path)
+
+    async def _write(self, order: PersistOrder, info: Any) -> str:
+        path, mount = order.temp_ufs_path, await self._mounts.get(info.mountId)
+        options = CreateOptions(info.owner, info.group, info.mode & 0o777, length_bytes=info.length)
+        async with aclosing(self._content(order, info, mount)) as parts:
+            if info.length <= _COPY_BYTES:
+                status = await mount.ufs.write(path, b"".join([part async for part in parts]), options)
+            else:
+                await _write_parts(await mount.ufs.create(path, options), parts)
+                status = await mount.ufs.status(path)
         if status is None or status.length_bytes != info.length:
             raise UfsError(f"{path} does not have {info.length} bytes after it was written.")
-        log.info("Wrote file %d (%s) for the master to publish", file_id, info.ufsPath)
+        log.debug("Wrote file %d to %s for the master to publish", order.file_id, path)
         return fingerprint.of_status(mount.ufs.type_name, status).text()
 
     async def _file(self, file_id: int) -> Any | None:
@@ -183,17 +204,32 @@ class Persister:
         except NotFound:
             return None
 
-    async def _copy_block(self, block_id: BlockId, writer: UfsWriter, mount: Mount) -> int:
-        reader = await self._blocks.open_reader(block_id)
-        if reader is None:
-            raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
-        try:
-            position = 0
-            while position < reader.length_bytes:
-                data = await reader.read(position, min(_COPY_BYTES, reader.length_bytes - position))
-                await writer.write(data)
-                position += len(data)
-                self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), mount.uri)
-            return position
-        finally:
-            reader.close()
+    async def _content(self, order: PersistOrder, info: Any, mount: Mount) -> AsyncGenerator[bytes, None]:
+        """Yield the bytes of a file in parts. Raises BlockDoesNotExist; Unavailable: they are not its length."""
+        length_bytes = 0
+        for block_id in order.block_ids or info.blockIds:
+            reader = await self._blocks.open_reader(BlockId(block_id))
+            if reader is None:
+                raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
+            try:
+                length_bytes += reader.length_bytes
+                if length_bytes > info.length:
+                    break
+                for position in range(0, reader.length_bytes, _COPY_BYTES):
+                    data = await reader.read(position, min(_COPY_BYTES, reader.length_bytes - position))
+                    yield data
+                    self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), mount.uri)
+            finally:
+                reader.close()
+        if length_bytes != info.length:
+            raise Unavailable(f"File {order.file_id} has {info.length} bytes; its blocks here have {length_bytes}.")
+
+
+async def _write_parts(writer: UfsWriter, parts: AsyncIterator[bytes]) -> None:
+    try:
+        async for part in parts:
+            await writer.write(part)
+        await writer.close()
+    except BaseException:
+        await writer.abort()
+        raise

@@ -21,7 +21,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist, Unavailable
-from pyalluxio.ufs.interface import DEFAULT_FILE, CreateOptions, UfsReader, UfsWriter
+from pyalluxio.ufs.interface import DEFAULT_FILE, CreateOptions, UfsReader, UfsStatus, UfsWriter
 from pyalluxio.ufs.known_folder import FolderWatch
 from pyalluxio.ufs.local import LocalUfs, in_thread, local_path
 from pyalluxio.ufs.nested_mounts import KnownMount, NestedMounts
@@ -52,12 +52,26 @@ class SharedFolder(LocalUfs):
         self._inside = NestedMounts(self.root, folder.mounts or ())
 
     async def create(self, path: str, options: CreateOptions = DEFAULT_FILE) -> UfsWriter:
+        await self._require_writable(path)
+        return await super().create(path, options)
+
+    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
+        await self._require_writable(path)
+        return await super().write(path, data, options)
+
+    async def _require_writable(self, path: str) -> None:
         if time.monotonic() - self._asked_at > ASK_AGAIN_S:
             # Another file system may have been mounted inside since, only on the other hosts.
             with contextlib.suppress(AlluxioError):
                 await self._ask()
-        await self._require_shared(path)
-        return await super().create(path, options)
+        if not await in_thread(self._is_shared, local_path(path)):
+            await self._require_shared(path)
+
+    def _is_shared(self, path: str) -> bool:
+        """Make the checks of `_require_shared` in one step on a thread; False: some need a closer look."""
+        if self._missing(path) != (None, None) or not os.path.isdir(self.root):  # noqa: PTH112
+            return False
+        return self._inode is None or not is_own_folder(self.root, path, self._inode)
 
     async def open_reader(self, path: str, offset: int = 0, length: int | None = None) -> UfsReader:
         await self._require_mounted(path)

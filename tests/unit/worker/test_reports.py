@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvariantViolated, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id
-from pyalluxio.ufs import CreateOptions, UfsWriter, fingerprint
+from pyalluxio.ufs import CreateOptions, Ufs, UfsWriter, fingerprint
 from pyalluxio.ufs.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path
 from pyalluxio.wire.gen import common_pb2
@@ -361,6 +362,14 @@ def unpublished(ufs: Path) -> Path:
     return Path(persist_path(str(ufs), "cluster", file_id(1)))
 
 
+@pytest.fixture(params=["in one step", "in parts"])
+def either_size(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Small and large files are written in different ways."""
+    if request.param == "in parts":
+        monkeypatch.setattr("pyalluxio.worker.persist._COPY_BYTES", 4)
+
+
+@pytest.mark.usefixtures("either_size")
 async def test_ordered_file_is_persisted_and_reported(tmp_path: Path) -> None:
     """ASYNC_THROUGH is the default: without this no file ever reaches the under storage."""
     async with persisting(tmp_path) as (master, blocks, persister, ufs):
@@ -377,6 +386,7 @@ async def test_ordered_file_is_persisted_and_reported(tmp_path: Path) -> None:
         assert [path for path in ufs.rglob("*") if path.is_file()] == [written]
 
 
+@pytest.mark.usefixtures("either_size")
 async def test_a_storage_is_given_the_length_of_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Buckets take larger files then, and some only parts of equal size, which depends on it."""
     given, usual = [], LocalUfs.create
@@ -386,6 +396,7 @@ async def test_a_storage_is_given_the_length_of_a_file(tmp_path: Path, monkeypat
         return await usual(storage, path, options)
 
     monkeypatch.setattr(LocalUfs, "create", create)
+    monkeypatch.setattr(LocalUfs, "write", Ufs.write)  # as in buckets
     async with persisting(tmp_path) as (master, blocks, persister, ufs):
         await put(blocks, A, b"first ")
         await put(blocks, B, b"second")
@@ -403,6 +414,28 @@ async def test_file_that_went_away_is_dropped(tmp_path: Path) -> None:
         assert list(ufs.rglob("*")) == []
 
 
+async def test_a_small_file_is_written_without_a_question(tmp_path: Path) -> None:
+    """The master is only asked if a block is missing: that is not an error once the file is deleted."""
+    async with persisting(tmp_path) as (master, blocks, persister, ufs):
+        await put(blocks, A, b"data")
+        ordered = replace(order(master, ufs, [A], 4), info=master.files.pop(file_id(1)))
+        assert await persister.persist(ordered) is not None
+        assert unpublished(ufs).read_bytes() == b"data"
+        await blocks.remove(A)
+        assert await persister.persist(ordered) is None
+
+
+@pytest.mark.usefixtures("either_size")
+@pytest.mark.parametrize("length", [5, 7])
+async def test_blocks_of_another_length_write_nothing(tmp_path: Path, length: int) -> None:
+    async with persisting(tmp_path) as (master, blocks, persister, ufs):
+        await put(blocks, A, b"first ")
+        with pytest.raises(Unavailable, match=f"has {length} bytes; its blocks here have 6"):
+            await persister.persist(order(master, ufs, [A], length))
+        assert [path for path in ufs.rglob("*") if path.is_file()] == []
+
+
+@pytest.mark.usefixtures("either_size")
 async def test_missing_block_writes_nothing(tmp_path: Path) -> None:
     """Half a file under the final name would count as the file."""
     async with persisting(tmp_path) as (master, blocks, persister, ufs):

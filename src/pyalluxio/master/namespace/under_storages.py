@@ -28,7 +28,7 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.call_times import UfsCallTimes, timed
-from pyalluxio.ufs.interface import MODE_UNKNOWN, MkdirOptions, Ufs, UfsStatus
+from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
 from pyalluxio.ufs.local import LocalUfs
 from pyalluxio.ufs.registry import open as open_ufs
 
@@ -414,6 +414,10 @@ async def _set_attributes(ufs: Ufs, step: steps.SetAttributes) -> StepResult:
 async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
     published: UfsStatus | None = None
     try:
+        if isinstance(ufs, LocalUfs):
+            wanted = CreateOptions(step.owner, step.group, step.mode, length_bytes=step.length_bytes)
+            if (status := await ufs.publish(step.temp_ufs_path, step.ufs_path, wanted)) is not None:
+                return StepResult(fingerprint=fingerprint_text(ufs, status))
         written = await ufs.status(step.temp_ufs_path)
         if written is not None:
             if step.length_bytes not in (-1, written.length_bytes):

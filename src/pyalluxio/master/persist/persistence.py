@@ -88,6 +88,8 @@ class Order(Struct, frozen=True):
     file_id: int
     block_ids: tuple[int, ...]
     temp_ufs_path: str
+    mount_id: int
+    inode: Inode
 
 
 class OwnTask(Struct, frozen=True):
@@ -308,7 +310,9 @@ class Persistence:
                     if (other := next(able, worker_id)) != worker_id:
                         self._queue.offer(file_id, other)
                     return None
-                orders[file_id] = Order(file_id, inode.block_ids, persist_done.temp_path(context, inode))
+                mount = context.mounts.mount_of(inode_tree.path_of(context.tx, inode))
+                temp_path = persist_path(mount.ufs_uri, persist_done.cluster_id(context), file_id)
+                orders[file_id] = Order(file_id, inode.block_ids, temp_path, mount.mount_id, inode)
                 return inode.length_bytes
 
             return [orders[file_id] for file_id in self._queue.take(now_ms, ORDERS_MAX, wants, worker_id)]

@@ -10,7 +10,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.mounted_folder import MountedFolder
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import get_status, live_writers
-from pyalluxio.master.persist.persistence import Persistence
+from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.file_messages import file_info_message
@@ -117,10 +117,7 @@ class FileSystemMasterWorkerService:
         persisted = dict(zip(request.persistedFiles, fingerprints, strict=True))
         failed = dict(zip(request.options.failedFiles, request.options.failures, strict=False))
         orders = await self._persistence.heartbeat(request.workerId, persisted, failed)
-        files = [
-            messages.PersistFile(fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path)
-            for order in orders
-        ]
+        files = [_persist_file(order) for order in orders]
         return messages.FileSystemHeartbeatPResponse(
             command=messages.FileSystemCommand(
                 commandType=common_pb2.Persist,
@@ -129,6 +126,16 @@ class FileSystemMasterWorkerService:
                 ),
             )
         )
+
+
+def _persist_file(order: Order) -> Any:
+    inode = order.inode
+    info = messages.FileInfo(
+        mountId=order.mount_id, length=inode.length_bytes, owner=inode.owner, group=inode.group, mode=inode.mode
+    )
+    return messages.PersistFile(
+        fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path, fileInfo=info
+    )
 
 
 class FileSystemMasterJobService:

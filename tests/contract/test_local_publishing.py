@@ -1,0 +1,69 @@
+"""Giving a written file its final name in a local folder: in one step if that is safe, and durably in any case."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from pyalluxio.ufs import CreateOptions, local
+from pyalluxio.ufs.local import LocalUfs
+
+
+class Written:
+    """A file under its temporary name, with what the master knows of it."""
+
+    def __init__(self, root: Path) -> None:
+        self.store = LocalUfs(str(root))
+        self.source, self.target = Path(local.temporary_name(f"{root}/f")), root / "folder" / "file"
+        self.target.parent.mkdir()
+        self.source.write_bytes(b"data")
+        self.source.chmod(0o640)
+        self.options = CreateOptions(self.source.owner(), self.source.group(), 0o640, length_bytes=4)
+
+
+@pytest.fixture
+def written(tmp_path: Path) -> Written:
+    return Written(tmp_path)
+
+
+@pytest.fixture
+def synced(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
+    """What each folder contained when it was synced."""
+    found: list[list[str]] = []
+    monkeypatch.setattr(os, "fsync", lambda descriptor: found.append(os.listdir(descriptor)))  # noqa: PTH208
+    return found
+
+
+async def test_the_usual_case_takes_one_step(written: Written, synced: list[list[str]]) -> None:
+    status = await written.store.publish(str(written.source), str(written.target), written.options)
+    assert status is not None and status == await written.store.status(str(written.target))
+    assert (written.target.read_bytes(), written.source.exists(), synced) == (b"data", False, [["file"]])
+
+
+async def test_a_rename_from_a_temporary_name_is_synced(written: Written, synced: list[list[str]]) -> None:
+    """After a power cut the file had its temporary name again, though it counted as persisted and could be evicted."""
+    await written.store.rename_file(str(written.source), str(written.target))
+    assert synced == [["file"]]
+
+
+UNUSUAL: dict[str, Callable[[Written], object]] = {
+    "another program's file": lambda it: it.target.write_text("theirs"),
+    "a broken link": lambda it: it.target.symlink_to("nowhere"),
+    "a missing folder": lambda it: it.target.parent.rmdir(),
+    "a folder that gives its group": lambda it: it.target.parent.chmod(0o2775),
+    "a truncated file": lambda it: os.truncate(it.source, 3),
+    "a changed mode": lambda it: setattr(it, "options", replace(it.options, mode=0o600)),
+    "a changed owner": lambda it: setattr(it, "options", replace(it.options, owner="alice")),
+}
+
+
+@pytest.mark.parametrize("case", UNUSUAL)
+async def test_other_cases_change_nothing(written: Written, case: str) -> None:
+    """They need the checks and corrections of the single steps."""
+    UNUSUAL[case](written)
+    assert await written.store.publish(str(written.source), str(written.target), written.options) is None
+    assert written.source.exists()
