@@ -122,7 +122,17 @@ class MountedFolder(LocalUfs):
 
     async def _find(self, function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
         """Look twice before a path counts as missing: the folder may have been mounted right after the first look."""
-        return await self._run(function, *args, **kwargs) or await self._run(function, *args, **kwargs)
+        look, paths = functools.partial(function, *args, **kwargs), self._paths(args)
+
+        def look_twice() -> tuple[_T, bool]:
+            """Return the result, and whether it is final; each new file's path is missing, so this saves a step."""
+            found = look()
+            if found or not self._is_same(paths):
+                return found, bool(found)
+            return look(), True
+
+        found, is_final = await self._guarded(look_twice, lambda result: False, paths)
+        return found if is_final else await self._run(function, *args, **kwargs)
 
     async def _change(self, function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
         """Report a change as done, even if the folder disappears right afterwards.
