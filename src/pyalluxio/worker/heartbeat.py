@@ -42,6 +42,9 @@ FREE_TASKS_MAX = 10
 REFUSED_PAUSE_S = 30.0
 # A report that takes longer is not waited for by writers.
 OVERDUE_S = 0.25
+# While this many writers wait for reports, the next one begins a little later and has more of their blocks.
+BUSY_WRITERS = 4
+GATHER_S = 0.005
 # More would hold up the event loops of both sides; a million blocks are reported in parts.
 BLOCKS_PER_MESSAGE_MAX = 5_000
 CHANGES_PER_REPORT_MAX = 2_500
@@ -238,12 +241,18 @@ class MasterReporter:
                 for each in asked:
                     if not each.done():
                         each.set_result(None)
-            try:
-                async with asyncio.timeout(pause_s):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
-            self._wake.clear()
+            await self._pause(pause_s, is_busy=len(asked) + len(self._asked) >= BUSY_WRITERS)
+
+    async def _pause(self, pause_s: float, *, is_busy: bool) -> None:
+        """Wait until the next report is due, or wanted."""
+        if is_busy:
+            await asyncio.sleep(GATHER_S)
+        timer = asyncio.get_running_loop().call_later(pause_s, self._wake.set)
+        try:
+            await self._wake.wait()
+        finally:
+            timer.cancel()
+        self._wake.clear()
 
     async def announce_stop(self) -> None:
         """Notify the master that this worker is stopping, so that clients are no longer sent here."""

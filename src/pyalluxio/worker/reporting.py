@@ -136,14 +136,18 @@ class Reporting:
         await (await self._leading_reporter()).register()
 
     async def commit(self, block: CommittedBlock) -> None:
-        """Report a new block to the leader while its writer waits, then to the standbys that respond.
+        """Report a new block to the leader and to the standbys that respond, while its writer waits.
 
         A leader that has just taken over and does not know this worker gets the registration first. The next leader
         must know the block's location, too: official clients ask for the locations of a file's blocks only once, when
         they open it, and fail after five minutes if there are none.
         """
+        leader, reports = self._known.address, self._report_to_standbys()
         await self._commit_at_leader(block)
-        await self._report_to_standbys()
+        if self._known.address != leader:
+            reports = self._report_to_standbys()
+        if unanswered := [report for report in reports if not report.done()]:
+            await asyncio.wait(unanswered, timeout=STANDBYS_TIMEOUT_S)
 
     async def _commit_at_leader(self, block: CommittedBlock) -> None:
         try:
@@ -187,18 +191,16 @@ class Reporting:
             await self._blocks.remove(block.block_id)
             raise
 
-    async def _report_to_standbys(self) -> None:
-        """Report to every standby that accepts reports, and wait briefly for the answers."""
+    def _report_to_standbys(self) -> list[asyncio.Future[None]]:
+        """Begin a report to every standby that accepts reports."""
         if not self._to_all or self._started_s is None:
-            return
+            return []
         leader = self._known.address
-        reports = [
+        return [
             reporter.report_now()
             for address, reporter in self._reporters.items()
             if address != leader and reporter.is_answering
         ]
-        if reports:
-            await asyncio.wait(reports, timeout=STANDBYS_TIMEOUT_S)
 
     async def _leading_reporter(self) -> MasterReporter:
         if not self._to_all:
