@@ -259,7 +259,7 @@ class FileSystem:
     walk = _iterating(AsyncFileSystem.walk)
     load_here = _iterating(AsyncFileSystem.load_here)
     find = _iterating(AsyncFileSystem.find, AsyncFileSystem._found_pages)
-    read_many = _iterating(AsyncFileSystem.read_many)
+    read_many = _iterating(AsyncFileSystem.read_many, AsyncFileSystem._content_pages)
 
     def write_many(
         self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any

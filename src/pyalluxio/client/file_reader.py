@@ -217,6 +217,8 @@ class AsyncFileReader:
     def open_now(self) -> bool:
         """Open the only block of a file without any call; return whether that was possible."""
         (block,) = self.status.blocks
+        if self._local:
+            return True
         if not self._settings.short_circuit or self._read_type == "CACHE_PROMOTE":
             return False
         for location in block.locations:

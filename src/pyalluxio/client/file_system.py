@@ -16,6 +16,7 @@ import fnmatch
 import os
 import re
 from collections.abc import (
+    AsyncGenerator,
     AsyncIterator,
     Collection,
     Iterable,
@@ -125,11 +126,18 @@ class AsyncFileSystem(PathCalls):
         self, paths: Iterable[StrPath], *, parallel: int = 32, read_type: str | None = None
     ) -> AsyncIterator[bytes]:
         """Yield the content of each file, in the order of `paths`; up to `parallel` of them are read at a time."""
+        async with contextlib.aclosing(self._content_pages(paths, parallel=parallel, read_type=read_type)) as pages:
+            async for page in pages:
+                for content in page:
+                    yield content
+
+    def _content_pages(
+        self, paths: Iterable[StrPath], *, parallel: int = 32, read_type: str | None = None
+    ) -> AsyncGenerator[list[bytes], None]:
+        """Yield what `read_many` yields, as it arrives."""
         from pyalluxio.client import trees
 
-        async with contextlib.aclosing(trees.read_many(self, paths, parallel, read_type)) as contents:
-            async for content in contents:
-                yield content
+        return trees.read_many(self, paths, parallel, read_type)
 
     async def write_many(
         self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any

@@ -7,7 +7,10 @@ import inspect
 import os
 import threading
 from collections.abc import Coroutine
-from typing import Any, ClassVar, TypeVar
+from concurrent.futures import CancelledError
+from typing import Any, ClassVar, Generic, TypeVar
+
+import uvloop
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.wire import grpc_after_fork
@@ -20,12 +23,48 @@ CLEANS_UP_WITHIN_S = 5.0
 ENDS_WITHIN_S = 2.0
 
 
-async def _cancelled(work: Coroutine[Any, Any, Any], within_s: float) -> bool:
-    """Cancel the task that runs a coroutine, and return whether it has ended in time."""
-    tasks = [task for task in asyncio.all_tasks() if task.get_coro() is work]
-    for task in tasks:
-        task.cancel()
-    return not tasks or not (await asyncio.wait(tasks, timeout=within_s))[1]
+class _BlockingCall(Generic[R]):
+    """A coroutine for which another thread waits; a plain lock wakes that thread sooner than a future does."""
+
+    _result: R
+
+    def __init__(self, work: Coroutine[Any, Any, R]) -> None:
+        self.has_ended = False
+        self._work = work
+        self._task: asyncio.Task[None] | None = None
+        self._error: BaseException | None = None
+        self._running = threading.Lock()
+        self._running.acquire()
+
+    def result(self) -> R:
+        """Wait for the end, on the caller's thread."""
+        self._running.acquire()
+        if self._error is None:
+            return self._result
+        try:
+            raise self._error
+        finally:
+            self._error = None  # its traceback refers to this object
+
+    def begin(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._task = loop.create_task(self._run())
+
+    async def _run(self) -> None:
+        try:
+            self._result = await self._work
+        except asyncio.CancelledError:
+            self._error = CancelledError()
+        except BaseException as error:
+            self._error = error
+        self.has_ended = True
+        self._running.release()
+
+    async def cancel(self, within_s: float) -> bool:
+        """Cancel the coroutine, and return whether it has ended in time."""
+        if self._task is None:
+            return True
+        self._task.cancel()
+        return not (await asyncio.wait([self._task], timeout=within_s))[1]
 
 
 class SharedLoop:
@@ -39,7 +78,7 @@ class SharedLoop:
     _guard: ClassVar[threading.Lock] = threading.Lock()
 
     def __init__(self) -> None:
-        self.loop = asyncio.new_event_loop()
+        self.loop = uvloop.new_event_loop()
         self.process_id = os.getpid()
         threading.Thread(target=self.loop.run_forever, name="pyalluxio-client", daemon=True).start()
 
@@ -99,20 +138,20 @@ class Session:
                 if self._is_ended
                 else "This file was opened before this process was forked; open it again here."
             )
-        future = None
+        call = _BlockingCall(work)
         try:
-            future = asyncio.run_coroutine_threadsafe(work, self._loop)
-            return future.result()
+            self._loop.call_soon_threadsafe(call.begin, self._loop)
+            return call.result()
         except BaseException:
-            if future is None or not future.done():
-                self._interrupt(work)
+            if not call.has_ended:
+                self._interrupt(call)
             raise
 
-    def _interrupt(self, work: Coroutine[Any, Any, Any]) -> None:
+    def _interrupt(self, call: _BlockingCall[Any]) -> None:
         """Cancel a coroutine and wait for its end: until then it may use memory of the caller, such as a buffer."""
         for within_s in (CLEANS_UP_WITHIN_S, ENDS_WITHIN_S, ENDS_WITHIN_S):
             try:
-                if asyncio.run_coroutine_threadsafe(_cancelled(work, within_s), self._loop).result(2 * within_s):
+                if asyncio.run_coroutine_threadsafe(call.cancel(within_s), self._loop).result(2 * within_s):
                     return
             except (KeyboardInterrupt, TimeoutError):
                 continue

@@ -28,6 +28,7 @@ Progress = Callable[[int, int], object]
 
 ANY_DEPTH = "**"
 PORTION_FILES, PORTION_BYTES = 1000, 64 << 20
+PAGED_BYTES_MAX = 256 << 10
 
 
 async def walk(fs: PathCalls, top: str) -> AsyncIterator[tuple[str, list[str], list[str]]]:
@@ -180,20 +181,31 @@ def _copier(fs: PathCalls, *, parallel: int, overwrite: bool = True, progress: P
 
 async def read_many(
     fs: PathCalls, files: Iterable[StrPath], parallel: int, read_type: str | None
-) -> AsyncGenerator[bytes, None]:
-    """Yield the content of each file; see `AsyncFileSystem.read_many`."""
+) -> AsyncGenerator[list[bytes], None]:
+    """Yield the content of each file, small ones that are ready together; see `AsyncFileSystem.read_many`."""
     reading: deque[asyncio.Task[bytes]] = deque()
+
+    async def next_page() -> list[bytes]:
+        page = [await reading.popleft()]
+        while reading and len(page[-1]) <= PAGED_BYTES_MAX and _has_succeeded(reading[0]):
+            page.append(reading.popleft().result())
+        return page
+
     try:
         for file in files:
             reading.append(asyncio.ensure_future(fs.read_bytes(file, read_type=read_type)))
             if len(reading) >= parallel:
-                yield await reading.popleft()
+                yield await next_page()
         while reading:
-            yield await reading.popleft()
+            yield await next_page()
     finally:
         for task in reading:
             task.cancel()
         await asyncio.gather(*reading, return_exceptions=True)
+
+
+def _has_succeeded(task: asyncio.Task[bytes]) -> bool:
+    return task.done() and not task.cancelled() and task.exception() is None
 
 
 async def write_many(
