@@ -33,8 +33,10 @@ class Machine:
 
     @cached_property
     def cpus(self) -> int:
-        """Processors that this process may use."""
-        return len(os.sched_getaffinity(0))
+        """Processors that this process may use: the machine's, or fewer under a control group."""
+        from pyalluxio.conf import control_groups  # short commands have no use for it
+
+        return min([len(os.sched_getaffinity(0)), *control_groups.own_limits_cpus()])
 
     @cached_property
     def memory_bytes(self) -> int:

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from pyalluxio.conf import Machine, addresses
-from pyalluxio.conf.control_groups import limits_bytes
+from pyalluxio.conf.control_groups import limits_bytes, limits_cpus
 from pyalluxio.conf.host import process_user
 from tests.configuration import conf_of
 
@@ -36,6 +36,24 @@ def test_memory_limits_of_control_groups(
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     assert limits_bytes(membership, tmp_path) == expected
+
+
+@pytest.mark.parametrize(
+    ("membership", "files", "expected"),
+    [
+        pytest.param("0::/a/b", {"a/b/cpu.max": "max 100000", "a/cpu.max": "150000 100000"}, [2], id="version 2"),
+        pytest.param("3:cpu,cpuacct:/", {"cpu/cpu.cfs_quota_us": "50", "cpu/cpu.cfs_period_us": "100"}, [1], id="1"),
+        pytest.param("3:cpu:/", {"cpu/cpu.cfs_quota_us": "-1", "cpu/cpu.cfs_period_us": "100"}, [], id="no limit"),
+    ],
+)
+def test_processor_limits_of_control_groups(
+    tmp_path: Path, membership: str, files: dict[str, str], expected: list[int]
+) -> None:
+    """A container with the time of one core sees all cores of its host, and would start a process for each."""
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert limits_cpus(membership, tmp_path) == expected
 
 
 def test_address_instead_of_name_when_asked_for() -> None:
