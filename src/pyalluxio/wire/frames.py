@@ -64,6 +64,11 @@ def read_response(data: bytes) -> bytes:
     return b"".join((_header(_READ_CHUNK, len(data)), data))
 
 
+def read_response_header(length: int) -> bytes:
+    """Return the bytes of a ReadResponse that come before `length` bytes of data."""
+    return _header(_READ_CHUNK, length)
+
+
 def write_request(data: memoryview | bytes) -> bytes:
     """Return a WriteRequest with `data`, which is copied once; workers refuse an empty chunk."""
     assert len(data) > 0

@@ -135,6 +135,14 @@ async def _abort(error: Exception | asyncio.CancelledError, handler: Handler, co
     await context.abort(GRPC_CODE[status], text)
 
 
+async def _write(context: Any, payload: bytes) -> None:
+    try:
+        await context.write(payload)
+    except aio.InternalError:
+        # The client has cancelled or disconnected while this waited for its window; grpcio reports that afterwards.
+        raise asyncio.CancelledError from None
+
+
 def _unary_unary(handler: Handler, gate: Gate, on_failed: Failed) -> Callable[..., Any]:
     async def run(payload: bytes, context: Any) -> bytes | None:
         try:
@@ -155,7 +163,7 @@ def _unary_stream(handler: Handler, gate: Gate, on_failed: Failed) -> Callable[.
         try:
             call = _call(handler, gate, context)
             async for response in handler.function(handler.parse(payload), call):
-                await context.write(serialize(response))
+                await _write(context, serialize(response))
         except (Exception, asyncio.CancelledError) as error:
             await _abort(error, handler, context, on_failed)
 
@@ -170,7 +178,8 @@ def _stream_stream(handler: Handler, gate: Gate, on_failed: Failed) -> Callable[
                 responses = handler.function(_checked(payloads, handler, gate, call, context), call)
                 try:
                     async for response in responses:
-                        await context.write(serialize(response))
+                        await _write(context, serialize(response))
+                        del response  # the handler may use its memory for the next one
                 finally:
                     await responses.aclose()
         except (Exception, asyncio.CancelledError) as error:

@@ -28,9 +28,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from pyalluxio.errors import AlluxioError, ConfigurationError, DiskFull, InvariantViolated, Unavailable
+from pyalluxio.errors import ConfigurationError, InvariantViolated
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.ufs.host_mounts import file_system_type
+from pyalluxio.worker.block_io import failed
 from pyalluxio.worker.store import Location
 from pyalluxio.worker.store.file_ids import GROUP_BITS
 
@@ -393,13 +394,3 @@ def _has_marks(path: str) -> bool:
         return bool(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"] >= FORMAT)
     except (OSError, ValueError, KeyError, TypeError):
         return False
-
-
-def failed(error: OSError, path: str) -> AlluxioError:
-    """Convert the error of a failed system call on a block's file."""
-    if error.errno in (errno.ENOSPC, errno.EDQUOT):
-        return DiskFull(
-            f"The file system of {path} is full, though the quota is not used up: other files take its space. "
-            "Free some or lower alluxio.worker.ramdisk.size."
-        )
-    return Unavailable(f"Block file {path}: {error.strerror or error}.")

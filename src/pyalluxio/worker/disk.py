@@ -37,13 +37,13 @@ class Disk:
     """Used from one event loop; `give_up` ends all waits for a disk that does not respond."""
 
     def __init__(self, path: str, *, is_in_memory: bool = False) -> None:
-        self._path = path
+        self.path = path
         self.is_in_memory = is_in_memory
         self._changes = _Threads(f"changes of {path}", 1)
         self._transfers = _Threads(f"transfers of {path}", TRANSFERS_MAX)
         self._waiting: set[_Call[Any]] = set()
         self._changes_waiting = 0
-        self._why_given_up = ""
+        self.why_given_up = ""
 
     async def change(self, function: Callable[..., _T], *args: object, unclaimed: Callable[[_T], None] = _drop) -> _T:
         """Run `function` after all earlier changes, and return its result.
@@ -62,7 +62,7 @@ class Disk:
 
         is_slow  whether it takes milliseconds even in memory, and must not run on the event loop
         """
-        if self._why_given_up:
+        if self.why_given_up:
             return
         if self._is_immediate and not is_slow:
             function(*args)
@@ -85,11 +85,11 @@ class Disk:
 
     @property
     def is_usable(self) -> bool:
-        return not self._why_given_up
+        return not self.why_given_up
 
     def give_up(self, why: str) -> None:
         """End all current and later waits with Unavailable; threads stay as long as the disk blocks them."""
-        self._why_given_up = why
+        self.why_given_up = why
         for call in list(self._waiting):
             call.fail(self._given_up_error())
 
@@ -107,11 +107,11 @@ class Disk:
         return self.is_in_memory and not self._changes_waiting
 
     def _require_usable(self) -> None:
-        if self._why_given_up:
+        if self.why_given_up:
             raise self._given_up_error()
 
     def _given_up_error(self) -> Unavailable:
-        return Unavailable(f"The storage directory {self._path} cannot be used: {self._why_given_up}.")
+        return Unavailable(f"The storage directory {self.path} cannot be used: {self.why_given_up}.")
 
     def _begin(
         self,

@@ -22,13 +22,13 @@ from pyalluxio.errors import (
     BlockDoesNotExist,
     ConfigurationError,
     DeadlineExceeded,
-    InvariantViolated,
     OutOfRange,
     OutOfSpace,
     Unavailable,
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
-from pyalluxio.worker.blocks import PERMISSIONS, BlockFiles, FoundBlock, failed, unwritten
+from pyalluxio.worker.block_io import ReadFile, failed, write_all
+from pyalluxio.worker.blocks import PERMISSIONS, BlockFiles, FoundBlock, unwritten
 from pyalluxio.worker.disk import Disk
 from pyalluxio.worker.store import (
     BlockIsRead,
@@ -50,8 +50,6 @@ ROOM_TIMEOUT_S = 10.0
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
 EVICTED_AT_ONCE_MAX = 250
-# Up to this size, reading from the kernel's cache is faster than starting a thread.
-CACHED_BYTES_MAX = 64 << 10
 _COPY_BYTES = 8 << 20
 
 
@@ -175,6 +173,10 @@ class LocalBlocks:
         """Stop waiting for disks: the worker is about to exit."""
         for disk in self._disks.values():
             disk.give_up(why)
+
+    def given_up(self) -> dict[str, str]:
+        """Return the directories that are no longer used, with the reasons."""
+        return {disk.path: disk.why_given_up for disk in self._disks.values() if not disk.is_usable}
 
     # --- writing ------------------------------------------------------------------------------------------------
 
@@ -513,34 +515,17 @@ class BlockReader:
     def __init__(self, blocks: LocalBlocks, block: CommittedBlock, disk: Disk, descriptor: int) -> None:
         self._blocks = blocks
         self._block = block
-        self._disk = disk
-        self._descriptor = descriptor
         self.length_bytes = block.length_bytes
         self.path = blocks.files.block_path(block.location, block.block_id)
+        self.file = ReadFile(disk, descriptor, self.path)
 
     async def read(self, offset: int, length: int) -> bytes:
         """Return exactly `length` bytes from `offset`. Raises Unavailable if the disk cannot read them."""
-        if length <= CACHED_BYTES_MAX and not self._disk.is_in_memory:
-            cached = _cached(self._descriptor, length, offset)
-            if cached is not None:
-                return cached
-        try:
-            data = await self._disk.transfer(os.pread, self._descriptor, length, offset)
-        except OSError as error:
-            raise failed(error, self.path) from error
-        if len(data) != length:
-            raise OutOfRange(
-                f"Block {self._block.block_id} ended at {offset + len(data)}; {offset + length} bytes were expected."
-            )
-        return data
+        return await self.file.read(offset, length)
 
     def close(self) -> None:
-        if self._descriptor >= 0:
-            # At once: closing a file that was only read does not access its disk. But a thread may still be reading
-            # from a disk that was given up.
-            if self._disk.is_usable:
-                os.close(self._descriptor)
-            self._descriptor = -1
+        if self.file.descriptor >= 0:
+            self.file.close()
             self._blocks.unlock(self._block)
 
 
@@ -550,8 +535,8 @@ class BlockWriter:
     def __init__(self, blocks: LocalBlocks, block: TemporaryBlock, disk: Disk, path: str) -> None:
         self._blocks = blocks
         self._block = block
-        self._disk = disk
-        self._path = path
+        self.disk = disk
+        self.path = path
         self._descriptor = -1
         self.session_id = block.session_id
         self.block_id = block.block_id
@@ -559,16 +544,30 @@ class BlockWriter:
 
     async def write(self, data: bytes | memoryview) -> None:
         """Append. Raises OutOfSpace, and nothing is written, if there is no room for `data`."""
-        missing = self.position + len(data) - self._block.reserved_bytes
-        if missing > 0:
-            await self._reserve(missing)
+        await self.reserve(self.position + len(data))
         try:
-            await self._disk.transfer(self._write, data, self.position)
+            await self.disk.transfer(self._write, data, self.position)
         except OSError as error:
-            raise failed(error, self._path) from error
+            raise failed(error, self.path) from error
         self.position += len(data)
 
-    async def _reserve(self, missing: int) -> None:
+    @property
+    def reserved_bytes(self) -> int:
+        return self._block.reserved_bytes
+
+    async def descriptor(self) -> int:
+        """Return the descriptor of the file, for another process to write; it stays this writer's."""
+        try:
+            await self.disk.transfer(self._open)
+        except OSError as error:
+            raise failed(error, self.path) from error
+        return self._descriptor
+
+    async def reserve(self, length: int) -> None:
+        """Make room for a block of `length` bytes. Raises OutOfSpace."""
+        missing = length - self._block.reserved_bytes
+        if missing <= 0:
+            return
         try:
             await self._blocks.grow(self.session_id, self.block_id, max(missing, GROW_BYTES_MIN))
         except AlluxioError:
@@ -579,9 +578,9 @@ class BlockWriter:
     async def read(self, offset: int, length: int) -> bytes:
         """Return bytes written so far, to copy them elsewhere."""
         try:
-            return await self._disk.transfer(self._read, offset, length)
+            return await self.disk.transfer(self._read, offset, length)
         except OSError as error:
-            raise failed(error, self._path) from error
+            raise failed(error, self.path) from error
 
     def close(self) -> None:
         """End writing; the block still has to be committed or aborted, which closes its file."""
@@ -593,13 +592,7 @@ class BlockWriter:
 
     def _write(self, data: bytes | memoryview, offset: int) -> None:
         self._open()
-        written = os.pwrite(self._descriptor, data, offset)
-        while written < len(data):
-            view = memoryview(data)[written:]
-            more = os.pwrite(self._descriptor, view, offset + written)
-            if more <= 0:
-                raise InvariantViolated(f"pwrite of {len(view)} bytes wrote {more}.")
-            written += more
+        write_all(self._descriptor, data, offset)
 
     def _read(self, offset: int, length: int) -> bytes:
         self._open()
@@ -608,16 +601,7 @@ class BlockWriter:
     def _open(self) -> None:
         # Opened with the first bytes, so that a block of one chunk needs one call on the disk's threads, not two.
         if self._descriptor < 0:
-            self._descriptor = os.open(self._path, os.O_RDWR | os.O_CLOEXEC)
-
-
-def _cached(descriptor: int, length: int, offset: int) -> bytes | None:
-    """Return bytes from the kernel's cache; None if they have to be read from the disk."""
-    buffer = bytearray(length)
-    try:
-        return bytes(buffer) if os.preadv(descriptor, [buffer], offset, os.RWF_NOWAIT) == length else None
-    except OSError:
-        return None
+            self._descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
 
 
 async def _copy(source: Disk, source_path: str, target: Disk, target_path: str, length: int) -> None:

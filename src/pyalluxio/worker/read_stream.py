@@ -1,37 +1,33 @@
-"""ReadBlock: send a block, or a part of it, from a local file or from the under storage.
+"""ReadBlock: the source of a block, or of a part of it, is a local file or the under storage; `sending` has the stream.
 
-Rules of the stream (client = official or Python):
-
-1. The first message is the request; later ones are acknowledgements, which are received and ignored.
-2. Chunks are never empty and never exceed the request in sum. HTTP/2 flow control paces them: one chunk is in flight
-   here, the window holds the rest, so a client that stops reading holds back its own stream only.
-3. A client may half-close early: the stream then ends with OK and the block is unlocked.
-4. A block that is not here is read from the under storage and, if it is read from its start without a gap, cached at
-   the same time. The copy is committed before the stream ends, so that the next read finds it. Readers of a whole
-   block in a bucket share one `shared_fetch`.
+A block that is not here is read from the under storage and, if it is read from its start without a gap, cached at the
+same time. The copy is committed before the stream ends, so that the next read finds it. Readers of a whole block in a
+bucket share one `shared_fetch`.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, BlockAlreadyExists, BlockDoesNotExist, InvalidArgument
+from pyalluxio.errors import AlluxioError, BlockAlreadyExists, BlockDoesNotExist
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.local_blocks import BlockReader, BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.sending import FileRange, Source, send_block
 from pyalluxio.worker.shared_fetch import Follower, SharedFetches, StoredBlock
 from pyalluxio.worker.store import CommittedBlock
-from pyalluxio.worker.stream_calls import MIGRATE, check_block_id, for_stream, new_session
+from pyalluxio.worker.stream_calls import MIGRATE, new_session
 from pyalluxio.worker.ufs_blocks import UfsBlockReader, UfsBlocks
 
 log = logging.getLogger(__name__)
 
-CHUNK_BYTES_DEFAULT = 1 << 20
+# A chunk from the under storage is in memory once more than a cached one. Beyond so many readers it is smaller.
+MANY_READS, CHUNK_BYTES_OF_MANY = 16, 512 << 10
 
 Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
 
@@ -51,39 +47,26 @@ class ReadStreams:
         self._ufs_blocks = ufs_blocks
         self._commit = commit
         self._metrics = metrics
-        self._chunk_bytes_max = chunk_bytes_max
+        self.chunk_bytes_max = chunk_bytes_max
         self._fetches = SharedFetches(blocks, ufs_blocks, commit, metrics)
 
-    async def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
-        first = await anext(aiter(requests), None)
-        if first is None:
-            return
+    def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
+        return send_block(requests, self.opened, self.chunk_bytes_max)
+
+    @asynccontextmanager
+    async def opened(self, request: Any) -> AsyncIterator[Source]:
+        """Give the source of a valid request; a block that is here stays locked meanwhile."""
         self._metrics.active_reads += 1
-        client_is_done: asyncio.Task[None] | None = None
         try:
-            _check(first)
-            chunk = min(first.chunk_size if first.chunk_size > 0 else CHUNK_BYTES_DEFAULT, self._chunk_bytes_max)
-            if first.length > chunk:  # a reply of one chunk is sent before the client could cancel it
-                client_is_done = asyncio.create_task(_take_acknowledgements(requests))
-            source = await self._open(first)
+            source = await self._open(request)
             try:
-                while data := await source.read(chunk):
-                    if client_is_done is not None and client_is_done.done():
-                        client_is_done.result()  # an error of the request stream ends this one too
-                        return
-                    yield read_response(data)
-                await source.finish()
+                yield source
             finally:
                 await source.close()
-        except AlluxioError as error:
-            raise for_stream(error) from error
         finally:
             self._metrics.active_reads -= 1
-            if client_is_done is not None:
-                client_is_done.cancel()
 
-    async def _open(self, request: Any) -> _LocalBlock | _UfsBlock | Follower:
-        """Return the source of the requested bytes."""
+    async def _open(self, request: Any) -> _LocalBlock | _UfsBlock | _FetchedBlock:
         block_id = BlockId(request.block_id)
         if request.promote:
             await self._try_promote(block_id)
@@ -100,7 +83,8 @@ class ReadStreams:
         ufs_path, offset_in_file = ("", 0) if options.block_in_ufs_tier else (options.ufs_path, options.offset_in_file)
         is_copied = begin == 0 and end == options.block_size and not options.no_cache
         if is_copied and ufs_path and await self._ufs_blocks.is_bucket(options.mountId):
-            return self._fetches.follow(StoredBlock(block_id, options.mountId, ufs_path, offset_in_file, end))
+            stored = StoredBlock(block_id, options.mountId, ufs_path, offset_in_file, end)
+            return _FetchedBlock(self._fetches.follow(stored), self._metrics)
         source = await self._ufs_blocks.open(block_id, options.mountId, ufs_path, offset_in_file + begin, end - begin)
         copy = None
         try:
@@ -141,34 +125,38 @@ class ReadStreams:
             log.info("Block %d stays in tier %s: %s", block_id, block.location.tier_alias, error)
 
 
-class _LocalBlock:
+class _LocalBlock(FileRange):
     """The bytes of a request, from the file of a block."""
 
     def __init__(self, reader: BlockReader, offset: int, length: int, metrics: WorkerMetrics) -> None:
+        super().__init__(reader.file, offset, min(reader.length_bytes, offset + length))
         self._reader = reader
         self._metrics = metrics
-        self._begin = self._position = offset
-        self._end = min(reader.length_bytes, offset + length)
         metrics.add(counters.BLOCKS_ACCESSED)
         metrics.add(counters.BLOCKS_READ_REMOTE)
 
-    async def read(self, length_max: int) -> bytes:
-        """Return the next bytes; none at the end."""
-        length = min(length_max, self._end - self._position)
-        if length <= 0:
-            return b""
-        data = await self._reader.read(self._position, length)
-        self._position += length
-        return data
-
-    async def finish(self) -> None:
-        """Do nothing: the block is here already."""
-
     async def close(self) -> None:
         self._reader.close()
-        sent = self._position - self._begin
-        self._metrics.add(counters.BYTES_READ_REMOTE, sent)
-        self._metrics.add(counters.BYTES_READ_CACHE, sent)
+        self._metrics.add(counters.BYTES_READ_REMOTE, self.sent_bytes)
+        self._metrics.add(counters.BYTES_READ_CACHE, self.sent_bytes)
+
+
+class _FetchedBlock:
+    """The bytes of a whole block, from a fetch that its readers share."""
+
+    def __init__(self, follower: Follower, metrics: WorkerMetrics) -> None:
+        self._follower = follower
+        self._metrics = metrics
+
+    async def response(self, length_max: int) -> bytes:
+        data = await self._follower.read(_stored_chunk_bytes(length_max, self._metrics))
+        return read_response(data) if data else b""
+
+    async def finish(self) -> None:
+        await self._follower.finish()
+
+    async def close(self) -> None:
+        await self._follower.close()
 
 
 class _UfsBlock:
@@ -182,17 +170,16 @@ class _UfsBlock:
         self._left = length
         self._metrics = metrics
 
-    async def read(self, length_max: int) -> bytes:
-        """Return the next bytes; none at the end."""
+    async def response(self, length_max: int) -> bytes:
         if self._source is None or not self._left:
             return b""
-        data = await self._source.read(min(length_max, self._left))
+        data = await self._source.read(min(_stored_chunk_bytes(length_max, self._metrics), self._left))
         self._left -= len(data)
         if self._copy is not None:
             await self._copy.write(data)
         self._metrics.add(counters.BYTES_READ_REMOTE, len(data))
         self._metrics.add(counters.BYTES_READ_PER_UFS, len(data), self._source.mount_uri)
-        return data
+        return read_response(data)
 
     async def finish(self) -> None:
         """Commit the copy, if there is one and the file is still the same."""
@@ -250,16 +237,5 @@ class CopyOnRead:
             self._writer = None
 
 
-def _check(request: Any) -> None:
-    check_block_id(request.block_id, "ReadBlock")
-    if request.offset < 0 or request.length <= 0 or request.open_ufs_block_options.offset_in_file < 0:
-        raise InvalidArgument(
-            f"ReadBlock requests block {request.block_id}, offset {request.offset}, length {request.length}; "
-            f"{request.open_ufs_block_options.offset_in_file} in the file; the length must be above 0, and offsets not "
-            "negative."
-        )
-
-
-async def _take_acknowledgements(requests: AsyncIterator[Any]) -> None:
-    async for _ in requests:
-        pass
+def _stored_chunk_bytes(length_max: int, metrics: WorkerMetrics) -> int:
+    return min(length_max, CHUNK_BYTES_OF_MANY) if metrics.active_reads > MANY_READS else length_max

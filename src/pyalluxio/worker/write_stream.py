@@ -1,32 +1,20 @@
-"""WriteBlock: receive a block or a file of the under storage.
-
-    command{type, id, …}   chunk   chunk   command{offset, flush}   chunk   …   half-close = commit
+"""WriteBlock and PutBlock: the targets of a block or a file of the under storage; `receiving` has the stream.
 
 Three targets, one stream: a block here (ALLUXIO_BLOCK), a file there (UFS_FILE), or a block here that moves to the
 under storage when this worker is full (UFS_FALLBACK_BLOCK). The stream only ends with OK after the master knows the
-block. After any other end the data is discarded. Backpressure: the next message is read from the stream after the last
-one was written, so HTTP/2 flow control slows the sender.
+block.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any, Protocol
+from contextlib import asynccontextmanager
+from typing import Any
 
-from google.protobuf.message import DecodeError
-
-from pyalluxio.errors import (
-    AlluxioError,
-    AlreadyExists,
-    InvalidArgument,
-    NotFound,
-    RemoteProtocolError,
-    ResourceExhausted,
-)
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, NotFound, ResourceExhausted
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
-from pyalluxio.wire.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
@@ -34,7 +22,8 @@ from pyalluxio.worker.local_blocks import BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.publishing import AskMaster, Publication, Publisher
 from pyalluxio.worker.read_stream import Commit
-from pyalluxio.worker.stream_calls import check_block_id, for_stream, new_session
+from pyalluxio.worker.receiving import Target, receive_block
+from pyalluxio.worker.stream_calls import check_block_id, new_session
 from pyalluxio.worker.ufs_mounts import Mount, UfsMounts
 
 log = logging.getLogger(__name__)
@@ -43,24 +32,6 @@ RESERVE_BYTES_DEFAULT = 1 << 20
 _COPY_BYTES = 8 << 20
 
 CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
-
-
-class Target(Protocol):
-    """The target of one stream."""
-
-    @property
-    def position(self) -> int:
-        """Bytes received so far."""
-
-    async def write(self, data: memoryview) -> None: ...
-
-    async def flush(self) -> None: ...
-
-    async def commit(self) -> str | None:
-        """Make the data visible and report it to the master; return its content hash, if there is one."""
-
-    async def discard(self) -> None:
-        """Discard the data; does nothing after a commit."""
 
 
 class WriteStreams:
@@ -83,42 +54,25 @@ class WriteStreams:
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
 
-    async def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
+    def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
         """`requests` are serialized WriteRequest messages."""
-        target: Target | None = None
-        opened_by: Any = None
+        return receive_block(requests, self.opened, self.count_received)
+
+    @asynccontextmanager
+    async def opened(self, command: Any) -> AsyncIterator[Target]:
+        """Give the target of a stream's first command; what it has not committed is discarded afterwards."""
         self._metrics.active_writes += 1
         try:
-            async for payload in requests:
-                data = data_of_write_request(payload)
-                command = None
-                if data is None:
-                    command, data = _parse(payload)
-                if command is None:
-                    if target is None:
-                        raise InvalidArgument("WriteBlock got data before the command that names the block or file.")
-                    if not data:
-                        raise InvalidArgument("WriteBlock got an empty chunk.")
-                    await target.write(data)
-                    self._metrics.add(counters.BYTES_WRITTEN_REMOTE, len(data))
-                elif target is None:
-                    target, opened_by = await self._open(command), command
-                else:
-                    _check_same(command, opened_by)
-                    _check_position(command, target.position)
-                    if command.flush:
-                        await target.flush()
-                        yield pb.WriteResponse(offset=target.position)
-            if target is not None:
-                content_hash = await target.commit()
-                if content_hash:
-                    yield pb.WriteResponse(offset=target.position, contentHash=content_hash)
-        except AlluxioError as error:
-            raise for_stream(error) from error
+            target = await self._open(command)
+            try:
+                yield target
+            finally:
+                await target.discard()
         finally:
             self._metrics.active_writes -= 1
-            if target is not None:
-                await target.discard()
+
+    def count_received(self, length: int) -> None:
+        self._metrics.add(counters.BYTES_WRITTEN_REMOTE, length)
 
     async def put_block(self, request: Any, call: Any) -> Any:
         """Write and commit a block that has arrived in one message."""
@@ -129,7 +83,7 @@ class WriteStreams:
         command = pb.WriteRequestCommand(
             id=request.id, tier=request.tier, medium_type=request.mediumType, space_to_reserve=len(data)
         )
-        target = _LocalBlock(self._blocks, await self._create(command), self._commit)
+        target = NewBlock(self._blocks, await self._create(command), self._commit)
         self._metrics.active_writes += 1
         try:
             await target.write(data)
@@ -141,7 +95,7 @@ class WriteStreams:
             await target.discard()
         return PutBlockResponse()
 
-    async def _open(self, command: Any) -> Target:
+    async def _open(self, command: Any) -> NewBlock | _UfsFile | _FallbackBlock:
         if command.type == pb.UFS_FILE:
             options = command.create_ufs_file_options
             mount = await self._mounts.get(options.mount_id)
@@ -156,7 +110,7 @@ class WriteStreams:
         check_block_id(command.id, "WriteBlock")
         if command.type == pb.UFS_FALLBACK_BLOCK:
             return await self._open_fallback(command)
-        return _LocalBlock(self._blocks, await self._create(command), self._commit)
+        return NewBlock(self._blocks, await self._create(command), self._commit)
 
     async def _create(self, command: Any) -> BlockWriter:
         session, block_id = new_session(), BlockId(command.id)
@@ -174,7 +128,7 @@ class WriteStreams:
             self._blocks.end_session(session)
             raise
 
-    async def _open_fallback(self, command: Any) -> Target:
+    async def _open_fallback(self, command: Any) -> _FallbackBlock:
         options = command.create_ufs_block_options
         mount = await self._mounts.get(options.mount_id)
         fallback = _FallbackBlock(self._blocks, mount, BlockId(command.id), self._commit, self._commit_in_ufs)
@@ -188,34 +142,34 @@ class WriteStreams:
         return fallback
 
 
-class _LocalBlock:
+class NewBlock:
     """A block of this worker."""
 
     def __init__(self, blocks: LocalBlocks, writer: BlockWriter, commit: Commit) -> None:
         self._blocks = blocks
-        self._writer = writer
+        self.writer = writer
         self._commit = commit
 
     @property
     def position(self) -> int:
-        return self._writer.position
+        return self.writer.position
 
     async def write(self, data: memoryview) -> None:
-        await self._writer.write(data)
+        await self.writer.write(data)
 
     async def flush(self) -> None:
         """Do nothing: written bytes are already in the file."""
 
     async def commit(self) -> str | None:
-        self._writer.close()
-        block = await self._blocks.commit(self._writer.session_id, self._writer.block_id)
+        self.writer.close()
+        block = await self._blocks.commit(self.writer.session_id, self.writer.block_id)
         # If the master fails, the block stays: the client retries, or a heartbeat reports it.
         await self._commit(block)
         return None
 
     async def discard(self) -> None:
-        self._writer.close()
-        self._blocks.end_session(self._writer.session_id)
+        self.writer.close()
+        self._blocks.end_session(self.writer.session_id)
 
 
 class _UfsFile:
@@ -367,30 +321,3 @@ class _FallbackBlock:
             local, self._local = self._local, None
             local.close()
             self._blocks.end_session(local.session_id)
-
-
-def _parse(payload: bytes) -> tuple[Any | None, memoryview]:
-    """Return (command, nothing) or (None, data) of a message in any valid form."""
-    try:
-        request = pb.WriteRequest.FromString(payload)
-    except DecodeError as error:
-        raise RemoteProtocolError(f"WriteBlock got {len(payload)} bytes that are not a WriteRequest.") from error
-    kind = request.WhichOneof("value")
-    if kind is None:
-        raise InvalidArgument("WriteBlock got a message with neither a command nor a chunk.")
-    return (request.command, memoryview(b"")) if kind == "command" else (None, memoryview(request.chunk.data))
-
-
-def _check_same(command: Any, opened_by: Any) -> None:
-    if (command.type, command.id) != (opened_by.type, opened_by.id):
-        raise InvalidArgument(
-            f"WriteBlock writes one block or file per stream: it began with id {opened_by.id}, and a later command "
-            f"has id {command.id}, type {command.type}."
-        )
-
-
-def _check_position(command: Any, position: int) -> None:
-    if command.HasField("offset") and command.offset != position:
-        raise InvalidArgument(
-            f"WriteBlock is at {position}, but the client sent offset {command.offset}; data was lost."
-        )

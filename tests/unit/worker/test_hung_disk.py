@@ -108,7 +108,7 @@ async def test_a_disk_that_does_not_answer_is_given_up(blocks: LocalBlocks, monk
         return pread(descriptor, length, offset)
 
     monkeypatch.setattr(os, "pread", hanging_pread)
-    monkeypatch.setattr("pyalluxio.worker.local_blocks.CACHED_BYTES_MAX", 0)
+    monkeypatch.setattr("pyalluxio.worker.block_io.CACHED_BYTES_MAX", 0)
     reading = asyncio.create_task(reader.read(0, 200))
     await StorageCheck(blocks, answers_within_s=0.05).look_at(hung)
     with pytest.raises(Unavailable, match="has not answered for 0.05 s"):
