@@ -24,7 +24,7 @@ from pathlib import Path
 import uvloop
 
 from pyalluxio.errors import NotFound
-from pyalluxio.processes import worker as processes_worker
+from pyalluxio.processes.worker_port import keep_freed_memory
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.frames import write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -90,7 +90,7 @@ async def serve(folder: str, capacity: int, pipe: Connection) -> None:
 
 
 def worker_process(folder: str, capacity: int, pipe: Connection, profile: bool) -> None:
-    processes_worker._keep_freed_memory()
+    keep_freed_memory()
     profiler = cProfile.Profile()
     if profile:
         profiler.enable()

@@ -22,6 +22,9 @@ HOST = "127.0.0.1"
 READY_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
 COMMAND_TIMEOUT_S = 120.0
+PROCESSES = "alluxio.worker.serving.processes"
+# Tests that are about something else do not wait for further processes, unless the variable asks for them.
+WORKER_PROCESSES = os.environ.get("PYALLUXIO_WORKER_PROCESSES", "1")
 
 
 def alluxio(*words: str | Path, overrides: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
@@ -75,7 +78,9 @@ class ServerProcess:
         assert self.process is None or self.process.poll() is not None, "it runs already"
         self.home.mkdir(parents=True, exist_ok=True)
         self._ready_file.unlink(missing_ok=True)
-        environ = environment(self.properties) | {ready.READY_FILE_VARIABLE: str(self._ready_file)}
+        is_own_worker = self.role == "worker" and self.source is None
+        properties = {PROCESSES: WORKER_PROCESSES, **self.properties} if is_own_worker else self.properties
+        environ = environment(properties) | {ready.READY_FILE_VARIABLE: str(self._ready_file)}
         if self.source is not None:
             environ["PYTHONPATH"] = str(self.source)
         with self.output.open("ab") as output:

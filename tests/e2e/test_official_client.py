@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e import cluster
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import PROCESSES, Cluster
+from tests.e2e.worker_processes import FIRST_SERVING, steer, until_serving
 from tests.peer import official
 from tests.peer.shells import OfficialShells
 from tests.waiting import wait_until
@@ -27,7 +28,12 @@ SIZES = {"empty": 0, "byte": 1, "block": (64 << 20) + 1, "large": 200 << 20}
 @pytest.fixture(scope="module", params=["NATIVE", pytest.param("GRPCIO", marks=pytest.mark.full)])
 def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp(request.param.lower())
-    with cluster.running(folder, master={"alluxio.master.rpc.engine": request.param}) as running:
+    with cluster.running(
+        folder, master={"alluxio.master.rpc.engine": request.param}, worker={PROCESSES: "2"}
+    ) as running:
+        # The harder way to a worker; other tests have official clients on its main process.
+        until_serving(running.worker, 1)
+        steer(running.worker, FIRST_SERVING)
         yield running
 
 

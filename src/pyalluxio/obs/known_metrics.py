@@ -345,6 +345,8 @@ METRICS = (
     Metric("Worker.ActiveRpcWriteCount", GAUGE, WORKER, "streams in which it is written to"),
     Metric("Worker.MasterRegistrationSuccessCount", COUNTER, WORKER, "how often it registered with a master"),
     Metric("alluxio_worker_is_registered", GAUGE, WORKER, "1 while this worker is registered with the leader"),
+    Metric("alluxio_worker_serving_processes", GAUGE, WORKER, "processes that serve its port, with the main one"),
+    Metric("alluxio_worker_serving_processes_ended_total", COUNTER, WORKER, "serving processes that ended or hung"),
 )
 
 _VARIABLE = re.compile("<[^>]*>")

@@ -90,8 +90,8 @@ class _JsonLine(_Line):
         if request_id := current_id():
             content["request"] = request_id
         content["message"] = self._masked(record.getMessage())
-        if record.exc_info:
-            content["exception"] = self._masked(self.formatException(record.exc_info))
+        if trace := self.formatException(record.exc_info) if record.exc_info else record.exc_text:
+            content["exception"] = self._masked(trace)
         return json.dumps(content)
 
 

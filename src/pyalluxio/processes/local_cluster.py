@@ -153,6 +153,8 @@ class LocalCluster:
                 "alluxio.worker.web.port": str(ports["web"]),
                 "alluxio.worker.tieredstore.level0.dirs.path": str(home / "tier"),
             }
+            if len(self.workers) > 1:  # they use several cores already
+                properties["alluxio.worker.serving.processes"] = "1"
         return properties | LOCAL_DEFAULTS[member.role] | self.overrides
 
     @property

@@ -204,8 +204,10 @@ class LocalProcess:
                     f"The {self.name} process (pid {identity.pid}) did not end within {timeout_s:.0f} seconds; "
                     "without --soft it would be killed now (SIGKILL)."
                 )
+            # The kernel kills these with the process, but they have its port a moment longer.
+            serving = proc.with_variable(ready.SERVES_FOR_VARIABLE, str(identity.pid))
             identity.signal(signal.SIGKILL)
-            if not identity.wait(KILL_TIMEOUT_S):
+            if not all(each.wait(KILL_TIMEOUT_S) for each in (identity, *serving)):
                 raise Unavailable(
                     f"The {self.name} process (pid {identity.pid}) does not end after SIGKILL: the kernel waits for a "
                     "device, see `dmesg`."

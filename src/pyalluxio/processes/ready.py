@@ -19,6 +19,8 @@ from pyalluxio import __version__
 from pyalluxio.processes import proc
 
 READY_FILE_VARIABLE = "PYALLUXIO_READY_FILE"
+# The serving processes of a worker have this one instead, with the id of its main process.
+SERVES_FOR_VARIABLE = "PYALLUXIO_SERVES_FOR"
 
 
 def announce(**facts: object) -> None:

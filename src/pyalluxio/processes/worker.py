@@ -2,7 +2,7 @@
 
     web port open, with a page that shows the progress -> leader found, its configuration loaded -> blocks found on disk
     -> pin list -> RPC port open -> registered with the leader -> ready: reports to all masters, pin list, orders to
-    persist
+    persist, further processes on the same port
 
 SIGTERM and SIGINT end it gracefully: no new calls, a few seconds for running ones, directories released. Blocks stay.
 """
@@ -10,10 +10,8 @@ SIGTERM and SIGINT end it gracefully: no new calls, a few seconds for running on
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
-import os
 import signal
 import time
 from collections.abc import Coroutine, Mapping, Sequence
@@ -32,20 +30,24 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, own_machine, split
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
 from pyalluxio.obs.exposition import text_of
-from pyalluxio.processes import blocks_after_logout, process_service, ready
+from pyalluxio.processes import blocks_after_logout, process_service, ready, serving_pool, worker_port
 from pyalluxio.processes.memory_folder import refuse_foreign
 from pyalluxio.processes.process_service import ProcessService, superusers_of_worker
+from pyalluxio.processes.serving_pool import ServingPool
+from pyalluxio.processes.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.web import worker_app
 from pyalluxio.web.other_masters import OtherMasters
+from pyalluxio.web.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.server import WebServer, bind
 from pyalluxio.web.worker_app import WorkerPages
 from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.direct.call_frames import Offer
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.groups import GroupMapping
 from pyalluxio.wire.handlers import Handler, handlers_of
-from pyalluxio.wire.options import authenticator, direct_port, group_mapping, server_options
+from pyalluxio.wire.options import direct_port, group_mapping
 from pyalluxio.wire.properties import properties_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import Server
 from pyalluxio.wire.tls import Tls
 from pyalluxio.wire.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.version_service import ServiceVersionService
@@ -66,6 +68,7 @@ from pyalluxio.worker.pins import PinList
 from pyalluxio.worker.read_stream import ReadStreams
 from pyalluxio.worker.reporting import Reporting
 from pyalluxio.worker.service import SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.storage_check import StorageCheck
@@ -76,10 +79,6 @@ from pyalluxio.worker.write_stream import WriteStreams
 
 log = logging.getLogger(__name__)
 
-# M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>.
-_MALLOC_PARAMETERS = {-1: 128 << 20, -2: 16 << 20, -3: 32 << 20, -8: 2}
-
-STOP_GRACE_S = 5.0
 KEEP_TIMEOUT_S = 10.0
 ABANDONED_TIMEOUT_S = 10.0
 REPORT_TIMEOUT_S = 15.0
@@ -99,7 +98,7 @@ def run(conf: Configuration) -> int:
     Raises:   ConfigurationError: a directory, an address or a property cannot be used.  Unavailable: no master was
               found for very long.
     """
-    _keep_freed_memory()
+    worker_port.keep_freed_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_main(conf))
 
@@ -149,6 +148,7 @@ async def _serve(conf: Configuration) -> None:
         conf = pages.conf = await _with_cluster_defaults(pages, link)
 
         refuse_foreign(conf)
+        process_count = serving_pool.process_count(conf)
         # Its pages are served meanwhile.
         blocks = await in_own_thread(_open_blocks, conf)
         # The data of a million blocks stays in memory; scanning it again and again would pause the worker.
@@ -213,12 +213,17 @@ async def _serve(conf: Configuration) -> None:
             *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
         ]
         pages.own_calls.serve(own_handlers)
-        server = _server(conf, own_handlers, groups, tls, times)
-        await server.start()
+        versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
+        handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
+        port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
+        server = await _listen(conf, port, handlers, groups, times)
+        settings = _settings(conf, port._replace(number=server.port), server.offer, handlers)
+        lender = Lender(handlers, service.reads, service.writes, worker_port.die)
+        pool = ServingPool(process_count - 1, settings, lender, times, blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
         on_exit.push_async_callback(reporting.announce_stop)
         on_exit.push_async_callback(cache_requests.close)
-        on_exit.push_async_callback(_stop, server, blocks)
+        on_exit.push_async_callback(_stop, server, pool, blocks)
         address.CopyFrom(_address(conf, server.port, web_port))
 
         await _until_it_works(reporting.register, "register", pages)
@@ -230,8 +235,12 @@ async def _serve(conf: Configuration) -> None:
         on_exit.push_async_callback(persister.close)
         ready.announce(rpc=f"{address.host}:{server.port}", web=f"{address.host}:{web_port}")
         log.info("Serving blocks on %s:%d, pages on port %d", address.host, server.port, web_port)
+        pool.start()
+        pages.status.processes = pool
+        OF_THIS_PROCESS.serving_pids = pool.pids
         storage = StorageCheck(blocks)
         await _all_of(
+            pool.watch(),
             reporting.run(),
             pins.run(),
             persister.run(),
@@ -244,11 +253,10 @@ async def _serve(conf: Configuration) -> None:
         )
 
 
-async def _stop(server: Server, blocks: LocalBlocks) -> None:
-    """End the running calls within a few seconds, including those that wait for a hung disk."""
-    giving_up = asyncio.get_running_loop().call_later(STOP_GRACE_S, blocks.give_up, "the worker stops")
-    await server.stop(STOP_GRACE_S)
-    giving_up.cancel()
+async def _stop(server: Server, pool: ServingPool, blocks: LocalBlocks) -> None:
+    """End the running calls of all processes within a few seconds, including those that wait for a hung disk."""
+    with worker_port.giving_up(blocks.give_up):
+        await asyncio.gather(pool.stop(), server.stop(STOP_GRACE_S))
 
 
 async def _abandoned(identity: Identity) -> dict[str, list[str]]:
@@ -360,43 +368,20 @@ def _service(
     return service, cache_requests
 
 
-def _server(
-    conf: Configuration, handlers: Sequence[Handler], groups: GroupMapping, tls: Tls | None, times: CallTimes
+async def _listen(
+    conf: Configuration, port: Port, handlers: Sequence[Handler], groups: GroupMapping, times: CallTimes
 ) -> Server:
-    versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
-    return Server(
-        conf.text("alluxio.worker.bind.host"),
-        conf.integer("alluxio.worker.rpc.port"),
-        [*handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)],
-        authenticator=authenticator(conf, groups),
-        engine=GRPCIO,
-        options=server_options(conf, "worker", tls),
-        on_fatal=_die,
-        direct_port=direct_port(conf, "worker"),
-        times=times,
-    )
+    direct = direct_port(conf, "worker")
+    if not port.is_shared:
+        return await worker_port.listen(conf, port, handlers, groups, times, direct)
+    with worker_port.claimed(conf.text("alluxio.worker.bind.host"), port.number) as number:
+        return await worker_port.listen(conf, port._replace(number=number), handlers, groups, times, direct)
 
 
-def _keep_freed_memory() -> None:
-    """Let glibc keep the memory of chunks between two of them.
-
-    By default every chunk of 1 MB is mapped, zeroed by the kernel, and unmapped again. With `bench/worker_read.py` on a
-    busy machine this took the worker from 1.16 to 1.03 CPU-seconds a GB, and a client with the same settings from 1.35
-    to 0.95. Another C library lacks the call; then it stays as it is.
-    """
-    try:
-        mallopt = ctypes.CDLL("libc.so.6").mallopt
-    except (OSError, AttributeError):
-        return
-    for parameter, value in _MALLOC_PARAMETERS.items():
-        mallopt(parameter, value)
-
-
-def _die(error: Exception) -> None:
-    """Exit at once: an invariant is broken, and continuing could serve wrong data."""
-    log.critical("The worker exits because of an internal error", exc_info=error)
-    logging.shutdown()
-    os._exit(70)
+def _settings(conf: Configuration, port: Port, offer: Offer | None, handlers: Sequence[Handler]) -> Settings:
+    calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
+    # A new configuration, without what this one has cached.
+    return Settings(conf.with_path_defaults({}), port, calls, gc.get_threshold(), offer)
 
 
 async def _keep_elsewhere(fetches: BlockFetches, place: Any, block_id: int, length_bytes: int) -> None:

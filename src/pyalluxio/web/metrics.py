@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
@@ -14,6 +14,7 @@ from starlette.routing import BaseRoute, Route
 
 from pyalluxio.obs.exposition import Numbers, text_of
 from pyalluxio.obs.histogram import Histogram
+from pyalluxio.web.process_numbers import OF_THIS_PROCESS
 
 _PERCENTILES = {"p50": 0.5, "p75": 0.75, "p95": 0.95, "p98": 0.98, "p99": 0.99, "p999": 0.999}
 
@@ -40,9 +41,20 @@ def _timer(timer: Histogram) -> dict[str, Any]:
     }
 
 
+class _OfAllProcesses:
+    """The figures of Python's client, with those of a worker's serving processes."""
+
+    def collect(self) -> Iterator[Any]:
+        serving = OF_THIS_PROCESS.serving()
+        more = {"process_cpu_seconds_total": serving.cpu_s, "process_resident_memory_bytes": serving.own_bytes}
+        for family in REGISTRY.collect():
+            family.samples = [each._replace(value=each.value + more.get(each.name, 0)) for each in family.samples]
+            yield family
+
+
 def _text(numbers: Numbers) -> bytes:
     # The process's own, such as its memory and processor time, follow under the names of Python's client.
-    return text_of(numbers).encode() + generate_latest(REGISTRY)
+    return text_of(numbers).encode() + generate_latest(_OfAllProcesses())
 
 
 def routes(read: Callable[[], Awaitable[Numbers]]) -> list[BaseRoute]:

@@ -1,7 +1,8 @@
 """The figures of this process and its host, by the names that 2.9 has for those of a Java machine.
 
 Dashboards made for 2.9 show memory, threads, processor load and pauses under these names. `heap` is the memory that the
-process allocated itself, `non-heap` that of mapped files: libraries, and the state of a master.
+process allocated itself, `non-heap` that of mapped files: libraries, and the state of a master. A worker
+adds the memory, threads and processor time of its serving processes.
 """
 
 from __future__ import annotations
@@ -13,9 +14,10 @@ import platform
 import resource
 import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 from pyalluxio.conf.control_groups import own_limits_bytes
 
@@ -29,6 +31,14 @@ LOAD_INTERVAL_S = 1.0
 _STATES = ((0.95, "OVERLOADED"), (0.75, "STRESSED"), (0.05, "ACTIVE"))
 
 
+class Serving(NamedTuple):
+    """The share of a worker's serving processes; their libraries are those of the main process, and count there."""
+
+    own_bytes: int = 0
+    thread_count: int = 0
+    cpu_s: float = 0.0
+
+
 class ProcessNumbers:
     """Reads the figures; the pauses are only known while `watch` runs on the event loop."""
 
@@ -39,6 +49,7 @@ class ProcessNumbers:
         thread_s: Callable[[], float] = time.thread_time,
     ) -> None:
         """thread_s  the processor time of the current thread"""
+        self.serving_pids: Callable[[], Iterable[int]] | None = None  # in a worker
         self._proc = proc
         self._monotonic_s = monotonic_s
         self._thread_s = thread_s
@@ -81,12 +92,13 @@ class ProcessNumbers:
         Cost:     four small files of /proc, some 0.2 ms.
         """
         memory, host = self._table("self/status"), self._table("meminfo")
-        own = memory.get("RssAnon", memory.get("VmRSS", 0))
+        serving = self.serving()
+        own = memory.get("RssAnon", memory.get("VmRSS", 0)) + serving.own_bytes
         mapped = memory.get("RssFile", 0) + memory.get("RssShmem", 0)
         total = host.get("MemTotal", 0)
         most = min([total, *_limits_bytes()])
         return {
-            "count": memory.get("Threads", 0),
+            "count": memory.get("Threads", 0) + serving.thread_count,
             "heap.committed": own,
             "heap.max": most,
             "heap.usage": own / most if most else 0.0,
@@ -106,6 +118,21 @@ class ProcessNumbers:
             f"{instance}.Server.JvmPauseMonitorTotalExtraTime": int(1000 * self._paused_s),
             f"{instance}.Server.JvmPauseMonitorWarnTimeExceeded": self._long_pauses,
         }
+
+    def serving(self) -> Serving:
+        """Return the figures of the serving processes; the time includes children that have ended."""
+        if self.serving_pids is None:
+            return Serving()
+        ended = resource.getrusage(resource.RUSAGE_CHILDREN)
+        own_bytes, thread_count, cpu_s = 0, 0, ended.ru_utime + ended.ru_stime
+        for pid in self.serving_pids():
+            memory = self._table(f"{pid}/status")
+            own_bytes += memory.get("RssAnon", 0)
+            thread_count += memory.get("Threads", 0)
+            with contextlib.suppress(OSError):
+                fields = (self._proc / f"{pid}/stat").read_text().rpartition(")")[2].split()
+                cpu_s += (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return Serving(own_bytes, thread_count, cpu_s)
 
     def _table(self, name: str) -> dict[str, int]:
         """Return the numbers of a file with lines such as `VmRSS: 12 kB`, sizes in bytes."""

@@ -195,4 +195,7 @@ def numbers_of(status: WorkerStatus | None) -> Numbers:
         return Numbers(own, labelled={"alluxio_worker_is_registered": {(): 0}}, texts=texts)
     labelled = status.call_times.labelled()
     labelled["alluxio_worker_is_registered"] = {(): int(status.reporting.is_registered)}
+    if status.processes is not None:
+        labelled["alluxio_worker_serving_processes"] = {(): status.processes.serving_count}
+        labelled["alluxio_worker_serving_processes_ended_total"] = {(): status.processes.ended_count}
     return Numbers({**own, **status.gauges()}, status.counters(), labelled=labelled, texts=texts)

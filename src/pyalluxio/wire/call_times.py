@@ -16,6 +16,9 @@ from pyalluxio.obs.histogram import Histogram
 
 now_s = time.perf_counter
 
+Durations = dict[str, tuple[list[int], float]]  # by RPC: the counts of its buckets, and the sum
+Failures = dict[tuple[str, str], int]
+
 
 class CallTimes:
     """Histograms by the name of an RPC, and failures by name and status; used from one event loop."""
@@ -52,6 +55,20 @@ class CallTimes:
             "alluxio_rpc_failures_total": failures,
             "alluxio_rpc_direct_calls_total": {(): self.direct_count},
         }
+
+    def take(self) -> tuple[Durations, Failures]:
+        """Return everything as plain values for `add`, and begin again."""
+        taken = {rpc: (each.counts, each.sum_s) for rpc, each in self.called.items()}, dict(self.failures)
+        self.clear()
+        return taken
+
+    def add(self, durations: Durations, failures: Failures) -> None:
+        """Count the calls of another process."""
+        for rpc, (counts, sum_s) in durations.items():
+            histogram = self.of(rpc)
+            histogram.counts = [own + other for own, other in zip(histogram.counts, counts, strict=True)]
+            histogram.sum_s += sum_s
+        self.failures.update(failures)
 
     def clear(self) -> None:
         for histogram in self.by_rpc.values():

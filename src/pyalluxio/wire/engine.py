@@ -30,6 +30,8 @@ class ServerOptions:
     permitted_ping_interval_ms: int = 10_000
     concurrent_streams_max: int = 10_000
     tls: Tls | None = None
+    # Whether other processes of this user may listen on the same port (SO_REUSEPORT).
+    shares_port: bool = False
 
     def as_grpc(self) -> list[tuple[str, int]]:
         return [
@@ -41,7 +43,7 @@ class ServerOptions:
             ("grpc.http2.max_ping_strikes", 0),
             ("grpc.max_concurrent_streams", self.concurrent_streams_max),
             # Two servers must never share a port by accident.
-            ("grpc.so_reuseport", 0),
+            ("grpc.so_reuseport", int(self.shares_port)),
         ]
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker import stream_calls
 from pyalluxio.worker.cache_requests import CacheRequests
 from pyalluxio.worker.freeing import free_all
 from pyalluxio.worker.local_blocks import BlockCounts, LocalBlocks
@@ -17,7 +18,7 @@ from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.stream_calls import MIGRATE, check_block_id
 from pyalluxio.worker.write_stream import WriteStreams
 
-SERVICE = "alluxio.grpc.block.BlockWorker"
+SERVICE = stream_calls.SERVICE
 SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
 
 
@@ -46,6 +47,8 @@ class BlockWorkerService:
     ) -> None:
         self._blocks = blocks
         self._metrics = metrics
+        self.reads = reads
+        self.writes = writes
         self.read_block = reads.read_block
         self.write_block = writes.write_block
         self.put_block = writes.put_block

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from msgspec import Struct, field
 
@@ -17,6 +17,15 @@ if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
 
 
+class Processes(Protocol):
+    """The processes that serve on the worker's port."""
+
+    ended_count: int
+
+    @property
+    def serving_count(self) -> int: ...
+
+
 class WorkerStatus(Struct):
     """The parts of the worker that provide the status."""
 
@@ -27,6 +36,7 @@ class WorkerStatus(Struct):
     rpc_address: str
     call_times: CallTimes = field(default_factory=CallTimes)
     started_ms: int = field(default_factory=lambda: time.time_ns() // 1_000_000)
+    processes: Processes | None = None
 
     def state(self) -> dict[str, Any]:
         """Return the worker's state: `/api/v1/worker/info` in the format of 2.9, without metrics and configuration."""

@@ -7,6 +7,8 @@ import secrets
 from pyalluxio.errors import AlluxioError, InvalidArgument, from_status
 from pyalluxio.ids import SessionId
 
+SERVICE = "alluxio.grpc.block.BlockWorker"
+
 MIGRATE = SessionId(-3)
 LOAD = SessionId(-9)
 

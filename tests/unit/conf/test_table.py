@@ -43,6 +43,7 @@ OWN_KEYS = {
     "alluxio.web.admin.password.file",
     "alluxio.web.admin.session.timeout",
     "alluxio.web.admin.token",
+    "alluxio.worker.serving.processes",
 }
 
 KINDS = {"BOOLEAN", "DURATION", "DATASIZE", "INTEGER", "LONG", "DOUBLE", "ENUM", "LIST", "CLASS", "STRING"}

@@ -339,6 +339,15 @@ def test_two_clusters_have_two_journals(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 @pytest.mark.usefixtures("every_port_is_free")
+def test_several_workers_on_one_host_have_one_process_each(tmp_path: Path) -> None:
+    """Each of them would start a process for every core."""
+    key = "alluxio.worker.serving.processes"
+    one, two = make(tmp_path / "one"), make(tmp_path / "two", workers=2)
+    assert key not in one.properties_of(one.workers[0])
+    assert [two.properties_of(worker)[key] for worker in two.workers] == ["1", "1"]
+
+
+@pytest.mark.usefixtures("every_port_is_free")
 def test_a_small_cluster_is_small_and_quick(tmp_path: Path) -> None:
     """Without it, a first try waits 5 s for workers that do not exist."""
     cluster = make(tmp_path / "c")

@@ -56,6 +56,7 @@ class Running:
 
     call_times = CallTimes()
     reporting = SimpleNamespace(is_registered=True)
+    processes = SimpleNamespace(serving_count=2, ended_count=0)
 
 
 def pages(status: Any) -> Any:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,9 @@ from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.read_stream import ReadStreams
 from pyalluxio.worker.service import SERVICE, BlockWorkerService
+from pyalluxio.worker.serving.borrowing import Borrower
+from pyalluxio.worker.serving.lending import Lender
+from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.tier_config import TierDirectory
@@ -142,7 +147,9 @@ async def running_worker(
     own_hosts: frozenset[str] = frozenset({"here"}),
     name: str = "tier",
     cache_queue_max: int = 512,
+    is_lent: bool = False,
 ) -> AsyncIterator[WorkerUnderTest]:
+    """is_lent  the port has the handlers of a serving process, which reach the worker through a link"""
     folder, store = tmp_path / name / "alluxioworker", tmp_path / "ufs"
     store.mkdir(exist_ok=True)
     blocks = LocalBlocks.open(
@@ -182,7 +189,13 @@ async def running_worker(
         ShortCircuit(blocks, commit, metrics),
         caching,
     )
-    server = Server("127.0.0.1", 0, handlers_of(SERVICE, service), engine=GRPCIO)
+    handlers, links, mistakes = handlers_of(SERVICE, service), [], []
+    if is_lent:
+        lender, ends = Lender(handlers, service.reads, service.writes, mistakes.append), socket.socketpair()
+        links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
+        calls = [(SERVICE, handler.method.name, handler.authenticated) for handler in handlers]
+        handlers = Borrower(links[1], service.reads.chunk_bytes_max).handlers(calls)
+    server = Server("127.0.0.1", 0, handlers, engine=GRPCIO)
     await server.start()
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester"))
@@ -193,4 +206,12 @@ async def running_worker(
         await channel.close()
         await caching.close()
         await server.stop(0.2)
+        for link in links:
+            link.close()
+            await link.until_answered(30)
         blocks.close()
+    assert not mistakes
+
+
+async def no_upkeep(exchange: Exchange) -> None:
+    raise AssertionError("this link has no upkeep")

@@ -33,9 +33,14 @@ A, B = block_id(1, 0), block_id(1, 1)
 DATA = bytes(range(256)) * 10_000  # 2.56 MB: several chunks, none of them equal to its neighbour's
 
 
+@pytest.fixture(params=[False, True], ids=["main process", "serving process"])
+def is_lent(request: pytest.FixtureRequest) -> bool:
+    return bool(request.param)
+
+
 @pytest.fixture
-async def worker(tmp_path: Path) -> AsyncIterator[WorkerUnderTest]:
-    async with running_worker(tmp_path) as running:
+async def worker(tmp_path: Path, is_lent: bool) -> AsyncIterator[WorkerUnderTest]:
+    async with running_worker(tmp_path, is_lent=is_lent) as running:
         yield running
 
 
@@ -198,9 +203,9 @@ async def test_same_block_twice_is_refused(worker: WorkerUnderTest) -> None:
     assert await worker.read_block(A, 0, 5) == b"first"
 
 
-async def test_full_worker_says_so(tmp_path: Path) -> None:
+async def test_full_worker_says_so(tmp_path: Path, is_lent: bool) -> None:
     """RESOURCE_EXHAUSTED makes the client choose another worker."""
-    async with running_worker(tmp_path, capacity=1000) as worker:
+    async with running_worker(tmp_path, capacity=1000, is_lent=is_lent) as worker:
         with pytest.raises(ResourceExhausted, match="tier MEM"):
             await worker.write_block(A, DATA, space_to_reserve=100)
         assert worker.blocks.store.used_bytes_on_tiers() == {"MEM": 0}
@@ -268,9 +273,9 @@ async def test_partial_or_unwanted_copies_are_not_kept(
     await until(lambda: not leftovers(worker))
 
 
-async def test_full_worker_reads_through_without_caching(tmp_path: Path) -> None:
+async def test_full_worker_reads_through_without_caching(tmp_path: Path, is_lent: bool) -> None:
     """Caching is a favour; reading is the duty."""
-    async with running_worker(tmp_path, capacity=1000) as worker:
+    async with running_worker(tmp_path, capacity=1000, is_lent=is_lent) as worker:
         path = ufs_file(worker, DATA)
         assert await worker.read_block(A, 0, len(DATA), ufs_path=path, block_size=len(DATA)) == DATA
         assert worker.blocks.store.used_bytes_on_tiers() == {"MEM": 0}
@@ -349,9 +354,9 @@ async def test_cancelled_under_storage_file_vanishes(worker: WorkerUnderTest) ->
     await until(lambda: not list(worker.ufs.iterdir()))
 
 
-async def test_block_falls_back_to_the_under_storage(tmp_path: Path) -> None:
+async def test_block_falls_back_to_the_under_storage(tmp_path: Path, is_lent: bool) -> None:
     """With the UFS tier switched on, a full worker costs speed, not the write."""
-    async with running_worker(tmp_path, capacity=1 << 20) as worker:
+    async with running_worker(tmp_path, capacity=1 << 20, is_lent=is_lent) as worker:
         options = pb.WriteRequestCommand(type=pb.UFS_FALLBACK_BLOCK).create_ufs_block_options
         options.mount_id, options.fallback = MOUNT_ID, True
         command = {"type": pb.UFS_FALLBACK_BLOCK, "create_ufs_block_options": options}
@@ -377,9 +382,9 @@ async def test_a_client_reads_on_when_the_file_is_persisted_meanwhile(tmp_path: 
         assert await worker.read_block(second, 1, 2, **options) == b"nd"
 
 
-async def test_a_block_of_a_deleted_file_is_not_left_in_the_under_storage(tmp_path: Path) -> None:
+async def test_a_block_of_a_deleted_file_is_not_left_in_the_under_storage(tmp_path: Path, is_lent: bool) -> None:
     """Its file no longer exists, so the master would never delete it."""
-    async with running_worker(tmp_path, capacity=1) as worker:
+    async with running_worker(tmp_path, capacity=1, is_lent=is_lent) as worker:
         worker.commit_error = FileDoesNotExist("Its file was deleted.")
         options = pb.WriteRequestCommand(type=pb.UFS_FALLBACK_BLOCK).create_ufs_block_options
         options.mount_id, options.fallback = MOUNT_ID, True
@@ -440,9 +445,9 @@ async def test_cancelled_local_block_vanishes(worker: WorkerUnderTest) -> None:
     assert worker.committed == {} and worker.blocks.store.block_count == 0
 
 
-async def test_local_block_that_grew_too_big_goes_on_in_the_under_storage(tmp_path: Path) -> None:
+async def test_local_block_that_grew_too_big_goes_on_in_the_under_storage(tmp_path: Path, is_lent: bool) -> None:
     """With the UFS tier on, a client keeps what it wrote here and hands it over instead of starting again."""
-    async with running_worker(tmp_path, capacity=1000) as worker:
+    async with running_worker(tmp_path, capacity=1000, is_lent=is_lent) as worker:
         stream = await worker.stream("CreateLocalBlock")
         request = pb.CreateLocalBlockRequest(block_id=A, space_to_reserve=10, cleanup_on_failure=False)
         await stream.write(request)

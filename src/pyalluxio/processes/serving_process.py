@@ -1,0 +1,90 @@
+"""A serving process of a worker: it listens on the worker's port, and has nothing of its own but its connections.
+
+The main process starts it with its own version as the argument, and with the link as standard input. SIGTERM gives
+running calls a few seconds. Without the main process it ends at once, so that a new worker gets the port.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import gc
+import logging
+import os
+import pickle
+import signal
+import socket
+import sys
+from typing import NoReturn
+
+import uvloop
+
+from pyalluxio import __version__
+from pyalluxio.errors import AlluxioError
+from pyalluxio.processes import worker_port
+from pyalluxio.wire.options import group_mapping
+from pyalluxio.worker.serving.borrowing import Borrower
+from pyalluxio.worker.serving.link import Link
+from pyalluxio.worker.serving.upkeep import Reporter
+
+log = logging.getLogger("pyalluxio.processes.serving_process")
+
+_PR_SET_PDEATHSIG = 1
+
+
+def main(version: str) -> NoReturn:
+    if version != __version__:
+        sys.exit(f"This worker runs version {version}, but {__version__} is installed now. Restart the worker.")
+    # The link closes, too, but a process that is paused would not notice.
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
+    worker_port.keep_freed_memory()
+    uvloop.run(_main())
+
+
+async def _main() -> NoReturn:
+    # A second descriptor: the main process sees the link close when this one has exited, and no sooner.
+    link = Link(socket.socket(fileno=os.dup(sys.stdin.fileno())))
+    reporter = Reporter(link)
+    logging.root.addHandler(reporter)
+    serving = asyncio.create_task(_serve(link, reporter))
+    ends = (serving, asyncio.create_task(link.closed.wait()), asyncio.create_task(reporter.silence.until_too_long()))
+    await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+    if not serving.done():
+        log.error("Serving process %d ends: the main process does not answer", os.getpid())
+    elif isinstance(error := serving.exception(), AlluxioError):
+        log.error("Serving process %d ends: %s", os.getpid(), error)
+    elif error is not None:
+        log.critical("Serving process %d ends", os.getpid(), exc_info=error)
+    # At once: threads may wait for a disk, and there is nothing to save.
+    os._exit(0 if serving.done() and serving.exception() is None else 1)
+
+
+async def _serve(link: Link, reporter: Reporter) -> None:
+    settings: worker_port.Settings = pickle.loads(await reporter.settings())  # from our own parent
+    conf = settings.conf
+    borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"))
+    handlers = borrower.handlers(settings.calls)
+    gc.freeze()
+    gc.set_threshold(*settings.gc_threshold)
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    server = await worker_port.listen(conf, settings.port, handlers, group_mapping(conf), reporter.times)
+    if settings.offer is not None:
+        server.announce(settings.offer)
+
+    def give_up_disks(why: str) -> None:
+        for disk in borrower.disks.values():
+            disk.give_up(why)
+
+    reporting = asyncio.create_task(reporter.run(borrower.disks))
+    await asyncio.wait((reporting, asyncio.create_task(stop.wait())), return_when=asyncio.FIRST_COMPLETED)
+    if reporting.done():
+        reporting.result()
+    with worker_port.giving_up(give_up_disks):
+        await server.stop(worker_port.STOP_GRACE_S)
+    reporter.report()
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

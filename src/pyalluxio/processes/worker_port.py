@@ -1,0 +1,145 @@
+"""What every process of a worker does to serve on its RPC port."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import errno
+import logging
+import os
+import socket
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from typing import NamedTuple
+
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import ConfigurationError
+from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.direct.call_frames import Offer
+from pyalluxio.wire.groups import GroupMapping
+from pyalluxio.wire.handlers import Handler
+from pyalluxio.wire.options import authenticator, server_options
+from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.tls import Tls
+
+log = logging.getLogger(__name__)
+
+STOP_GRACE_S = 5.0
+# M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>.
+_MALLOC_PARAMETERS = {-1: 128 << 20, -2: 16 << 20, -3: 32 << 20, -8: 2}
+
+
+class Port(NamedTuple):
+    """is_shared  by several processes, among which the kernel distributes new connections"""
+
+    number: int
+    is_shared: bool
+    tls: Tls | None
+
+
+class Settings(NamedTuple):
+    """What a serving process gets from the main one.
+
+    calls  (service, name, whether it needs a channel)
+    offer  the direct port of the main process, which answers unary calls anyway
+    """
+
+    conf: Configuration
+    port: Port
+    calls: Sequence[tuple[str, str, bool]]
+    gc_threshold: tuple[int, int, int]
+    offer: Offer | None = None
+
+
+async def listen(
+    conf: Configuration,
+    port: Port,
+    handlers: Sequence[Handler],
+    groups: GroupMapping,
+    times: CallTimes,
+    direct_port: int | None = None,
+) -> Server:
+    """Return the running server of one process, with its own registry of channels.
+
+    Raises:   ConfigurationError: the address cannot be bound.
+    """
+    server = Server(
+        conf.text("alluxio.worker.bind.host"),
+        port.number,
+        handlers,
+        authenticator=authenticator(conf, groups),
+        engine=GRPCIO,
+        options=replace(server_options(conf, "worker", port.tls), shares_port=port.is_shared),
+        on_fatal=die,
+        times=times,
+        direct_port=direct_port,
+    )
+    await server.start()
+    return server
+
+
+@contextmanager
+def claimed(host: str, number: int) -> Iterator[int]:
+    """Make sure that no other program has a port, and hold it while a server that shares it starts; give its number.
+
+    A socket with SO_REUSEPORT would join those of another worker without an error. This one listens without the option,
+    which fails if any other socket listens there, and only then sets it.
+
+    Raises:   ConfigurationError: the address cannot be bound.
+    """
+    with ExitStack() as sockets:
+        try:
+            found = socket.getaddrinfo(host.strip("[]"), number, type=socket.SOCK_STREAM)
+            for family, address in dict.fromkeys((each[0], each[4]) for each in found):
+                try:
+                    claim = sockets.enter_context(socket.socket(family, socket.SOCK_STREAM))
+                    claim.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                    claim.bind((address[0], number, *address[2:]))
+                except OSError as error:
+                    # As in gRPC, one address of a name is enough: `localhost` has ::1 on hosts without IPv6, too.
+                    if error.errno in (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL) and len(found) > 1:
+                        continue
+                    raise
+                claim.listen()
+                claim.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+                number = claim.getsockname()[1]
+        except OSError as error:
+            raise ConfigurationError(
+                f"Cannot listen on {host}:{number}: {error.strerror}. Is another process using port {number}?"
+            ) from error
+        yield number
+
+
+@contextmanager
+def giving_up(give_up_disks: Callable[[str], None]) -> Iterator[None]:
+    """While a server stops, end the waits for a hung disk when its calls have had their time."""
+    timer = asyncio.get_running_loop().call_later(STOP_GRACE_S, give_up_disks, "the worker stops")
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
+def keep_freed_memory() -> None:
+    """Let glibc keep the memory of chunks between two of them, unless the environment sets its thresholds.
+
+    By default every chunk of 1 MB is mapped, zeroed by the kernel, and unmapped again. With `bench/worker_read.py` on a
+    busy machine this took the worker from 1.16 to 1.03 CPU-seconds a GB, and a client with the same settings from 1.35
+    to 0.95. Another C library lacks the call; then it stays as it is.
+    """
+    if "MALLOC_MMAP_THRESHOLD_" in os.environ:
+        return
+    try:
+        mallopt = ctypes.CDLL("libc.so.6").mallopt
+    except (OSError, AttributeError):
+        return
+    for parameter, value in _MALLOC_PARAMETERS.items():
+        mallopt(parameter, value)
+
+
+def die(error: Exception) -> None:
+    """Exit at once: an invariant is broken, and continuing could serve wrong data."""
+    log.critical("The worker exits because of an internal error", exc_info=error)
+    logging.shutdown()
+    os._exit(70)

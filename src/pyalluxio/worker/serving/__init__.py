@@ -1,0 +1,11 @@
+"""A worker on several cores: serving processes share its port, and ask its main process, which has the store.
+
+| module | runs in | contains |
+| --- | --- | --- |
+| `borrowing` | serving process | its handlers: they move the bytes of blocks, and pass all other calls on |
+| `lending` | main process | the answers to those |
+| `upkeep` | both | settings, log lines, times of calls, signs of life |
+| `messages` | both | what the two sides say |
+| `link` | both | the socket between them: exchanges, flow control, descriptors |
+| `frames` | both | the bytes on that socket; pure |
+"""

@@ -1,0 +1,232 @@
+"""The handlers of a serving process: they read and write the files of blocks, and pass all other calls on.
+
+The bytes of a cached block never enter the main process, except for small reads. Those of the under storage do: it has
+the connections there, and the fetches that readers share.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Iterable
+from contextlib import aclosing, asynccontextmanager, closing
+from functools import partial
+from typing import Any
+
+from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.handlers import Call, Handler
+from pyalluxio.wire.methods import Method, method
+from pyalluxio.worker.block_io import ReadFile, failed, write_all
+from pyalluxio.worker.disk import Disk
+from pyalluxio.worker.receiving import Target, first_command, receive_block
+from pyalluxio.worker.sending import FileRange, Source, send_block
+from pyalluxio.worker.serving import messages
+from pyalluxio.worker.serving.link import Exchange, Link, Message
+from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
+from pyalluxio.worker.stream_calls import SERVICE, for_stream
+
+_READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "WriteBlock")
+
+
+class Borrower:
+    """Serves the calls of one serving process."""
+
+    def __init__(self, link: Link, chunk_bytes_max: int) -> None:
+        self.disks: dict[str, Disk] = {}  # by directory
+        self._link = link
+        self._chunk_bytes_max = chunk_bytes_max
+
+    def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
+        """Return a handler for each (service, name, whether it needs a channel) that the main process has."""
+        return [self._handler(method(service, name), authenticated) for service, name, authenticated in calls]
+
+    def _handler(self, rpc: Method, authenticated: bool) -> Handler:
+        if rpc == _READ_BLOCK:
+            return Handler(rpc, self._read_block, authenticated, raw_request=False)
+        if rpc == _WRITE_BLOCK:
+            return Handler(rpc, self._write_block, authenticated, raw_request=True)
+        passing = self._pass_streams if rpc.client_streaming else self._pass if rpc.server_streaming else self._ask
+        return Handler(rpc, partial(passing, rpc.path), authenticated, raw_request=True)
+
+    # --- blocks -----------------------------------------------------------------------------------------------------
+
+    def _read_block(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
+        return send_block(requests, partial(self._source, call), self._chunk_bytes_max)
+
+    @asynccontextmanager
+    async def _source(self, call: Call, request: Any) -> AsyncIterator[Source]:
+        with closing(self._link.begin(opening(messages.READ, call))) as exchange:
+            exchange.post(request.SerializeToString())
+            first = await exchange.receive()
+            if first is None or first.descriptor is None:
+                relayed, first = _Relayed(exchange, first), None  # a slow reader holds one chunk, not two
+                yield relayed
+                # If the client has ended early, it may ask for a copy next, which needs the block's place.
+                exchange.end()
+                while await exchange.receive() is not None:
+                    pass
+                return
+            lent, disk, descriptor = self._lent(first)
+            source = FileRange(ReadFile(disk, descriptor, lent.path), request.offset, lent.end)
+            try:
+                yield source
+            finally:
+                source.file.close()
+                exchange.post(packed((source.sent_bytes,)))
+                exchange.close(cancels=False)
+
+    async def _write_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[Any]:
+        first = await anext(aiter(requests), None)
+        if first is None:
+            return
+        try:
+            is_block = first_command(first).type == pb.ALLUXIO_BLOCK
+        except AlluxioError as error:
+            raise for_stream(error) from error
+        requests = _after(first, requests)
+        if is_block:
+            responses: Any = receive_block(requests, partial(self._target, call), _counted_elsewhere)
+        else:
+            responses = self._pass_streams(_WRITE_BLOCK.path, requests, call)
+        async with aclosing(responses):
+            async for response in responses:
+                yield response
+
+    @asynccontextmanager
+    async def _target(self, call: Call, command: Any) -> AsyncIterator[Target]:
+        with closing(self._link.begin(opening(messages.WRITE, call))) as exchange:
+            exchange.post(command.SerializeToString())
+            first = await exchange.receive()
+            assert first is not None, "the main process lends a file or fails"
+            with closing(_LentBlock(exchange, *self._lent(first))) as target:
+                yield target
+
+    def _lent(self, message: Message) -> tuple[LentFile, Disk, int]:
+        lent = LentFile(*unpacked(message.payload))
+        if message.descriptor is None or message.descriptor < 0:
+            raise Unavailable(f"Block file {lent.path}: this worker has too many open files; raise `ulimit -n`.")
+        disk = self.disks.get(lent.directory)
+        if disk is None:
+            disk = self.disks[lent.directory] = Disk(lent.directory, is_in_memory=lent.is_in_memory)
+        return lent, disk, message.descriptor
+
+    # --- other calls ------------------------------------------------------------------------------------------------
+
+    async def _ask(self, path: str, request: bytes, call: Call) -> bytes:
+        with closing(self._link.begin(opening(path, call))) as exchange:
+            exchange.post(request)
+            response = await exchange.receive()
+            assert response is not None, "a unary call has a response or fails"
+            return response.payload
+
+    async def _pass(self, path: str, request: bytes, call: Call) -> AsyncIterator[bytes]:
+        with closing(self._link.begin(opening(path, call))) as exchange:
+            exchange.post(request)
+            while (response := await exchange.receive()) is not None:
+                yield response.payload
+
+    async def _pass_streams(self, path: str, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
+        with closing(self._link.begin(opening(path, call))) as exchange:
+            passing = asyncio.create_task(_pass_requests(requests, exchange))
+            passing.add_done_callback(lambda _: exchange.wake())
+            is_half_closed = False
+            try:
+                while True:
+                    # Here and not in `passing`: the requests of a cancelled call end like those of a complete one, and
+                    # only this task learns the difference. The main process would commit half a block.
+                    if passing.done() and not is_half_closed:
+                        passing.result()
+                        exchange.end()
+                        is_half_closed = True
+                    if not exchange.is_ready:
+                        await exchange.until_ready()
+                    elif (response := await exchange.receive()) is not None:
+                        yield response.payload
+                    else:
+                        return
+            finally:
+                passing.cancel()
+
+
+class _Relayed:
+    """A source whose responses come from the main process."""
+
+    def __init__(self, exchange: Exchange, first: Message | None) -> None:
+        self._exchange = exchange
+        self._first = first
+
+    async def response(self, length_max: int) -> bytes:
+        message, self._first = self._first or await self._exchange.receive(), None
+        return b"" if message is None else message.payload
+
+    async def finish(self) -> None:
+        """Do nothing: the responses only end when the main process has finished."""
+
+
+class _LentBlock:
+    """A target in the file of a block that the main process has begun."""
+
+    def __init__(self, exchange: Exchange, lent: LentFile, disk: Disk, descriptor: int) -> None:
+        self.position = 0
+        self._exchange = exchange
+        self._path = lent.path
+        self._reserved_bytes = lent.end
+        self._disk = disk
+        self._descriptor = descriptor
+        self._is_asking = False
+
+    async def write(self, data: memoryview) -> None:
+        end = self.position + len(data)
+        if end > self._reserved_bytes:
+            reply = await self._ask(messages.RESERVE, end)
+            assert reply is not None, "the main process reserves or fails"
+            (self._reserved_bytes,) = unpacked(reply.payload)
+        try:
+            await self._disk.transfer(write_all, self._descriptor, data, self.position)
+        except OSError as error:
+            raise failed(error, self._path) from error
+        self.position = end
+
+    async def flush(self) -> None:
+        """Do nothing: written bytes are already in the file."""
+
+    async def commit(self) -> str | None:
+        descriptor, self._descriptor = self._descriptor, -1
+        try:
+            await self._disk.transfer(os.close, descriptor)  # a network file system reports failed writes here
+        except OSError as error:
+            raise failed(error, self._path) from error
+        await self._ask(messages.COMMIT)
+        return None
+
+    def close(self) -> None:
+        """Discard the block, unless it is committed."""
+        if self._descriptor >= 0:
+            self._disk.post(os.close, self._descriptor)
+        if not self._is_asking and not self._exchange.is_ended:
+            self._exchange.post(packed(Progress(messages.DISCARD, self.position)))
+            self._exchange.close(cancels=False)
+
+    async def _ask(self, verb: str, wanted_bytes: int = 0) -> Message | None:
+        self._exchange.post(packed(Progress(verb, self.position, wanted_bytes)))
+        self._is_asking = True
+        reply = await self._exchange.receive()
+        self._is_asking = False
+        return reply
+
+
+async def _pass_requests(requests: AsyncIterator[bytes], exchange: Exchange) -> None:
+    async for payload in requests:
+        exchange.post(payload)
+        await exchange.until_room()
+
+
+async def _after(first: bytes, rest: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    yield first
+    async for payload in rest:
+        yield payload
+
+
+def _counted_elsewhere(length: int) -> None:
+    """Do nothing: the main process counts the bytes of a block, from the requests of its writer."""

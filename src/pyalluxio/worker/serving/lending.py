@@ -1,0 +1,128 @@
+"""The main process's answers to a serving process: it lends the files of blocks, and runs the handlers of other calls.
+
+Locks, reservations and counters are the same as for a client of the main process itself, and end with the exchange.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import aclosing
+
+from pyalluxio.errors import Cancelled, InvariantViolated
+from pyalluxio.obs.request_id import current_request
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.handlers import Call, Handler, ended_by_server, parsed, serialize
+from pyalluxio.wire.status import describe
+from pyalluxio.worker.block_io import CACHED_BYTES_MAX, failed
+from pyalluxio.worker.disk import Disk
+from pyalluxio.worker.read_stream import ReadStreams
+from pyalluxio.worker.sending import FileRange, chunk_bytes
+from pyalluxio.worker.serving import messages
+from pyalluxio.worker.serving.link import Exchange
+from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
+from pyalluxio.worker.write_stream import NewBlock, WriteStreams
+
+
+class Lender:
+    """Answers the exchanges of all serving processes."""
+
+    def __init__(
+        self,
+        handlers: Iterable[Handler],
+        reads: ReadStreams,
+        writes: WriteStreams,
+        on_fatal: Callable[[InvariantViolated], None],
+    ) -> None:
+        self._handlers = {handler.method.path: handler for handler in handlers}
+        self._reads = reads
+        self._writes = writes
+        self._on_fatal = on_fatal
+
+    async def answer(self, upkeep: Callable[[Exchange], Awaitable[None]], exchange: Exchange, opening: bytes) -> None:
+        """Carry out an exchange and end it, as an engine does with a call; `upkeep` is that of the asking process."""
+        subject, call = messages.opened(opening)
+        current_request.set(None if subject == messages.UPKEEP else call)
+        try:
+            if subject == messages.READ:
+                await self._read(exchange)
+            elif subject == messages.WRITE:
+                await self._write(exchange)
+            elif subject == messages.UPKEEP:
+                await upkeep(exchange)
+            else:
+                await _call(self._handlers[subject], exchange, call)
+        except asyncio.CancelledError as cancelled:
+            exchange.fail(*describe(ended_by_server(cancelled) or Cancelled("The call was cancelled."), subject))
+            raise
+        except Exception as error:
+            exchange.fail(*describe(error, subject))
+            if isinstance(error, InvariantViolated):
+                self._on_fatal(error)
+        else:
+            exchange.end()
+
+    async def _read(self, exchange: Exchange) -> None:
+        request = pb.ReadRequest.FromString(await _next(exchange))
+        async with self._reads.opened(request) as source:
+            # A few bytes are cheaper to pass on than a descriptor, which needs a second message to give it back.
+            if isinstance(source, FileRange) and request.length > CACHED_BYTES_MAX:
+                _lend(exchange, source.file.descriptor, source.file.path, source.file.disk, source.end)
+                (source.sent_bytes,) = unpacked(await _next(exchange))
+                return
+            chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
+            while response := await source.response(chunk):
+                if exchange.is_ended:
+                    return
+                exchange.post(response)
+                del response
+                await exchange.until_room()
+            await source.finish()
+
+    async def _write(self, exchange: Exchange) -> None:
+        async with self._writes.opened(pb.WriteRequestCommand.FromString(await _next(exchange))) as target:
+            assert isinstance(target, NewBlock), "other targets are written by the main process"
+            writer = target.writer
+            _lend(exchange, await writer.descriptor(), writer.path, writer.disk, writer.reserved_bytes)
+            while True:
+                progress = Progress(*unpacked(await _next(exchange)))
+                self._writes.count_received(progress.written_bytes - writer.position)
+                writer.position = progress.written_bytes
+                if progress.verb != messages.RESERVE:
+                    break
+                await writer.reserve(progress.wanted_bytes)
+                exchange.post(packed((writer.reserved_bytes,)))
+            if progress.verb == messages.COMMIT:
+                await target.commit()
+
+
+def _lend(exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int) -> None:
+    try:
+        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end)), descriptor)
+    except OSError as error:
+        raise failed(error, path) from error
+
+
+async def _call(handler: Handler, exchange: Exchange, call: Call) -> None:
+    method = handler.method
+    requests = parsed(_payloads(exchange), handler) if method.client_streaming else handler.parse(await _next(exchange))
+    result = handler.function(requests, call)
+    if not method.client_streaming and not method.server_streaming:
+        exchange.post(serialize(await result if inspect.isawaitable(result) else result))
+        return
+    async with aclosing(result) as responses:
+        async for response in responses:
+            exchange.post(serialize(response))
+            await exchange.until_room()
+
+
+async def _payloads(exchange: Exchange) -> AsyncIterator[bytes]:
+    while (message := await exchange.receive()) is not None:
+        yield message.payload
+
+
+async def _next(exchange: Exchange) -> bytes:
+    message = await exchange.receive()
+    assert message is not None, "a serving process cancels an exchange that it does not complete"
+    return message.payload

@@ -1,0 +1,78 @@
+"""What a serving process (S) and the main process (M) say in each kind of exchange.
+
+    READ     S: ReadRequest        M: LentFile + descriptor    S: bytes sent
+                                   or ReadResponse …           S may end early
+    WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
+    UPKEEP   see `upkeep`
+    a path   S: requests …         M: responses …              any other call, for the main process's handler
+
+Values are tuples in the format of `marshal`, which is the fastest one: both sides are the same program.
+"""
+
+from __future__ import annotations
+
+import marshal
+from typing import Any, NamedTuple
+
+from pyalluxio.obs.request_id import HEADER
+from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.sasl import Identity
+
+READ, WRITE, UPKEEP = "read", "write", "upkeep"
+RESERVE, COMMIT, DISCARD = "reserve", "commit", "discard"
+
+
+class LentFile(NamedTuple):
+    """The file behind a descriptor.
+
+    directory  of its disk
+    end        for a reader, where its bytes end; for a writer, how many bytes are reserved
+    """
+
+    path: str
+    directory: str
+    is_in_memory: bool
+    end: int
+
+
+class Progress(NamedTuple):
+    """A request of a writer: one of RESERVE, COMMIT and DISCARD."""
+
+    verb: str
+    written_bytes: int
+    wanted_bytes: int = 0
+
+
+class _Caller(NamedTuple):
+    """The client, as the serving process sees it."""
+
+    address: str
+    certificate: Any
+
+    def peer(self) -> str:
+        return self.address
+
+    def auth_context(self) -> Any:
+        return self.certificate
+
+
+def packed(values: tuple[Any, ...]) -> bytes:
+    return marshal.dumps(tuple(values))
+
+
+def unpacked(payload: bytes) -> Any:
+    return marshal.loads(payload)
+
+
+def opening(subject: str, call: Call) -> bytes:
+    """Return the beginning of an exchange for a call, with everything that a handler may know about it."""
+    caller = None if call.caller is None else (call.caller.peer(), dict(call.caller.auth_context()))
+    # A call without a request id gets it here, so that the log lines of both processes have the same one.
+    metadata = ((HEADER, call.request_id), *((key, value) for key, value in call.metadata if key != HEADER))
+    return packed((subject, tuple(call.identity), call.channel_id, metadata, caller))
+
+
+def opened(payload: bytes) -> tuple[str, Call]:
+    """Return the subject and the call of an `opening`."""
+    subject, identity, channel_id, metadata, caller = unpacked(payload)
+    return subject, Call(Identity(*identity), channel_id, metadata, None if caller is None else _Caller(*caller))
