@@ -49,11 +49,12 @@ class ReadFile:
             header = read_response_header(length)
             self._response, self._data_bytes = io.BytesIO(bytes(len(header) + length)), length
             self._response.write(header)
-        try:
-            count = await self.disk.transfer(self._fill, offset, length)
-        except OSError as error:
-            raise failed(error, self.path) from error
-        self._require_all(offset, length, count)
+        if self.disk.is_in_memory or not self._fill_from_cache(offset, length):
+            try:
+                count = await self.disk.transfer(self._fill, offset, length)
+            except OSError as error:
+                raise failed(error, self.path) from error
+            self._require_all(offset, length, count)
         return self._response.getvalue()
 
     def close(self) -> None:
@@ -63,8 +64,15 @@ class ReadFile:
             os.close(self.descriptor)
         self.descriptor = -1
 
-    def _fill(self, offset: int, length: int) -> int:
-        return os.preadv(self.descriptor, [self._response.getbuffer()[-length:]], offset)
+    def _fill(self, offset: int, length: int, flags: int = 0) -> int:
+        return os.preadv(self.descriptor, [self._response.getbuffer()[-length:]], offset, flags)
+
+    def _fill_from_cache(self, offset: int, length: int) -> bool:
+        """Return whether the kernel had all bytes in memory, which saves the way to a thread and back."""
+        try:
+            return self.disk.is_usable and self._fill(offset, length, os.RWF_NOWAIT) == length
+        except OSError:
+            return False
 
     def _require_all(self, offset: int, length: int, count: int) -> None:
         if count != length:
