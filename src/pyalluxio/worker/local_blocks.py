@@ -46,6 +46,8 @@ REMOVE_TIMEOUT_S = 60.0
 GROW_BYTES_MIN = 1 << 20
 # How long a client's new block waits for space while pins are being released.
 ROOM_TIMEOUT_S = 10.0
+# Leases last a fraction of this, unless their reader is slow.
+LEASES_TIMEOUT_S = 1.0
 # Deleting more files takes milliseconds even in memory.
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
@@ -83,6 +85,8 @@ class LocalBlocks:
         # Returns which of these files are in the under storage, or deleted: see `writers_pins`.
         self.stored_files: Callable[[Sequence[InodeId]], Awaitable[Collection[InodeId]]] = _all_files
         self._waiting: dict[BlockId, list[asyncio.Future[None]]] = {}
+        self._leases: set[asyncio.Future[None]] = set()
+        self._outlasting_count = 0
         self._committing: set[BlockId] = set()
         self._written: dict[BlockId, int] = {}  # descriptors that the next change of their block closes
         self._disks = {
@@ -198,14 +202,16 @@ class LocalBlocks:
         Raises:   BlockAlreadyExists.  OutOfSpace.  DiskFull: the file system has less room than the quota.
         """
         until_s = time.monotonic() + ROOM_TIMEOUT_S
+        find_room: Callable[[], Awaitable[bool]] = self._first_room
         while True:
             await self._evict_ahead(reserve_bytes, medium=medium)
             try:
                 placed = self.store.create(session_id, block_id, reserve_bytes, tier=tier, medium=medium, pin=pin)
                 break
             except OutOfSpace:
-                if not pin or time.monotonic() > until_s or not await self.make_room():
+                if not pin or time.monotonic() > until_s or not await find_room():
                     raise
+                find_room = self.make_room
         self._delete(placed.evicted)
         disk = self._disks[placed.location]
         try:
@@ -217,6 +223,7 @@ class LocalBlocks:
     async def grow(self, session_id: SessionId, block_id: BlockId, more_bytes: int) -> None:
         """Reserve more space; when this returns, the files of the blocks evicted for it are deleted."""
         until_s = time.monotonic() + ROOM_TIMEOUT_S
+        find_room: Callable[[], Awaitable[bool]] = self._first_room
         while True:
             await self._evict_ahead(more_bytes, location=self._temporary(session_id, block_id).location)
             try:
@@ -224,11 +231,16 @@ class LocalBlocks:
                 break
             except OutOfSpace:
                 may_wait = self.store.has_creation_pin(block_id) and time.monotonic() < until_s
-                if not may_wait or not await self.make_room():
+                if not may_wait or not await find_room():
                     raise
+                find_room = self.make_room
         if evicted:
             self._delete(evicted)
             await self._disks[evicted[0].location].change(_nothing)
+
+    async def _first_room(self) -> bool:
+        """Like `make_room`, but leases end first; a writer waits for them only once."""
+        return await self.outlast_leases() or await self.make_room()
 
     async def _evict_ahead(self, length: int, *, medium: str = "", location: Location | None = None) -> None:
         """Free space in steps when a large block replaces very many small ones."""
@@ -391,6 +403,36 @@ class LocalBlocks:
                 if not waiter.done():
                     waiter.set_result(None)
 
+    def may_lease(self, block: CommittedBlock) -> bool:
+        """Return whether a block may stay locked without a reader: not while a call waits for locks to end."""
+        is_here = self.store.committed(block.block_id) is block
+        return is_here and not self._outlasting_count and block.block_id not in self._waiting
+
+    def lease(self, block: CommittedBlock) -> Callable[[], None]:
+        """Lock a block for a serving process that expects further reads; return the function that unlocks it."""
+        locked = self.store.lock(block.block_id)
+        assert locked is block, "see `may_lease`"
+        ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._leases.add(ended)
+
+        def end() -> None:
+            self.unlock(block)
+            self._leases.remove(ended)
+            ended.set_result(None)
+
+        return end
+
+    async def outlast_leases(self) -> bool:
+        """Wait until only blocks that are being read are locked; return whether there were leases."""
+        if not self._leases:
+            return False
+        self._outlasting_count += 1
+        try:
+            await asyncio.wait(self._leases, timeout=LEASES_TIMEOUT_S)
+        finally:
+            self._outlasting_count -= 1
+        return True
+
     # --- removing and moving ------------------------------------------------------------------------------------
 
     async def remove(self, block_id: BlockId, timeout_s: float = REMOVE_TIMEOUT_S) -> bool:
@@ -522,6 +564,14 @@ class BlockReader:
     async def read(self, offset: int, length: int) -> bytes:
         """Return exactly `length` bytes from `offset`. Raises Unavailable if the disk cannot read them."""
         return await self.file.read(offset, length)
+
+    @property
+    def may_be_leased(self) -> bool:
+        return self._blocks.may_lease(self._block)
+
+    def lease(self) -> Callable[[], None]:
+        """Keep the block locked beyond `close`, until the returned function is called."""
+        return self._blocks.lease(self._block)
 
     def close(self) -> None:
         if self.file.descriptor >= 0:

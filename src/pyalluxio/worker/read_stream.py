@@ -66,7 +66,11 @@ class ReadStreams:
         finally:
             self._metrics.active_reads -= 1
 
-    async def _open(self, request: Any) -> _LocalBlock | _UfsBlock | _FetchedBlock:
+    def count_cached(self, read_count: int, sent_bytes: int) -> None:
+        """Count reads that a serving process has answered from a lease."""
+        _count_cached(self._metrics, read_count, sent_bytes)
+
+    async def _open(self, request: Any) -> LocalBlock | _UfsBlock | _FetchedBlock:
         block_id = BlockId(request.block_id)
         if request.promote:
             await self._try_promote(block_id)
@@ -74,7 +78,7 @@ class ReadStreams:
         # If the under storage has a copy, a block that is shorter than the client expects is not read.
         reader = await self._blocks.open_reader(block_id, options.block_size if options.ufs_path else 0)
         if reader is not None:
-            return _LocalBlock(reader, request.offset, request.length, self._metrics)
+            return LocalBlock(reader, request.offset, request.length, self._metrics)
         if not options.ufs_path and not options.block_in_ufs_tier:
             raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
         begin, end = request.offset, min(options.block_size, request.offset + request.length)
@@ -125,20 +129,18 @@ class ReadStreams:
             log.info("Block %d stays in tier %s: %s", block_id, block.location.tier_alias, error)
 
 
-class _LocalBlock(FileRange):
+class LocalBlock(FileRange):
     """The bytes of a request, from the file of a block."""
 
     def __init__(self, reader: BlockReader, offset: int, length: int, metrics: WorkerMetrics) -> None:
         super().__init__(reader.file, offset, min(reader.length_bytes, offset + length))
-        self._reader = reader
+        self.reader = reader
         self._metrics = metrics
-        metrics.add(counters.BLOCKS_ACCESSED)
-        metrics.add(counters.BLOCKS_READ_REMOTE)
+        _count_cached(metrics, 1, 0)
 
     async def close(self) -> None:
-        self._reader.close()
-        self._metrics.add(counters.BYTES_READ_REMOTE, self.sent_bytes)
-        self._metrics.add(counters.BYTES_READ_CACHE, self.sent_bytes)
+        self.reader.close()
+        _count_cached(self._metrics, 0, self.sent_bytes)
 
 
 class _FetchedBlock:
@@ -235,6 +237,13 @@ class CopyOnRead:
             self._writer.close()
             self._blocks.end_session(self._writer.session_id)
             self._writer = None
+
+
+def _count_cached(metrics: WorkerMetrics, read_count: int, sent_bytes: int) -> None:
+    metrics.add(counters.BLOCKS_ACCESSED, read_count)
+    metrics.add(counters.BLOCKS_READ_REMOTE, read_count)
+    metrics.add(counters.BYTES_READ_REMOTE, sent_bytes)
+    metrics.add(counters.BYTES_READ_CACHE, sent_bytes)
 
 
 def _stored_chunk_bytes(length_max: int, metrics: WorkerMetrics) -> int:

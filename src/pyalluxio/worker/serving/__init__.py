@@ -3,6 +3,7 @@
 | module | runs in | contains |
 | --- | --- | --- |
 | `borrowing` | serving process | its handlers: they move the bytes of blocks, and pass all other calls on |
+| `leases` | serving process | blocks that stay open between positioned reads |
 | `lending` | main process | the answers to those |
 | `upkeep` | both | settings, log lines, times of calls, signs of life |
 | `messages` | both | what the two sides say |

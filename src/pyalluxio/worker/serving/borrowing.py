@@ -1,7 +1,7 @@
 """The handlers of a serving process: they read and write the files of blocks, and pass all other calls on.
 
-The bytes of a cached block never enter the main process, except for small reads. Those of the under storage do: it has
-the connections there, and the fetches that readers share.
+The bytes of a cached block do not enter the main process, unless there are very few. Those of the under storage do: it
+has the connections there, and the fetches that readers share.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Iterable
-from contextlib import aclosing, asynccontextmanager, closing
+from contextlib import ExitStack, aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
 
@@ -20,8 +20,9 @@ from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.disk import Disk
 from pyalluxio.worker.receiving import Target, first_command, receive_block
-from pyalluxio.worker.sending import FileRange, Source, send_block
+from pyalluxio.worker.sending import Source, chunk_bytes, send_block
 from pyalluxio.worker.serving import messages
+from pyalluxio.worker.serving.leases import Lease, Leases
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
 from pyalluxio.worker.stream_calls import SERVICE, for_stream
@@ -35,6 +36,7 @@ class Borrower:
     def __init__(self, link: Link, chunk_bytes_max: int) -> None:
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
+        self._leases = Leases()
         self._chunk_bytes_max = chunk_bytes_max
 
     def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
@@ -56,7 +58,14 @@ class Borrower:
 
     @asynccontextmanager
     async def _source(self, call: Call, request: Any) -> AsyncIterator[Source]:
-        with closing(self._link.begin(opening(messages.READ, call))) as exchange:
+        is_part = request.length <= chunk_bytes(request, self._chunk_bytes_max) and not request.promote
+        if is_part and (lease := self._leases.find(request)):
+            with lease.reading(request.offset, request.length) as source:
+                yield source
+            return
+        subject = messages.PART if is_part and self._leases.has_room else messages.READ
+        with ExitStack() as held:
+            exchange = held.enter_context(closing(self._link.begin(opening(subject, call))))
             exchange.post(request.SerializeToString())
             first = await exchange.receive()
             if first is None or first.descriptor is None:
@@ -68,13 +77,14 @@ class Borrower:
                     pass
                 return
             lent, disk, descriptor = self._lent(first)
-            source = FileRange(ReadFile(disk, descriptor, lent.path), request.offset, lent.end)
-            try:
-                yield source
-            finally:
-                source.file.close()
-                exchange.post(packed((source.sent_bytes,)))
-                exchange.close(cancels=False)
+            held.pop_all()
+        lease = Lease(exchange, ReadFile(disk, descriptor, lent.path), lent.end)
+        with lease.reading(request.offset, request.length) as source:
+            if lent.is_lease:
+                self._leases.add(request.block_id, lease)
+            else:
+                lease.release()
+            yield source
 
     async def _write_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[Any]:
         first = await anext(aiter(requests), None)

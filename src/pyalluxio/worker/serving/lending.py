@@ -9,6 +9,7 @@ import asyncio
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing
+from typing import Any
 
 from pyalluxio.errors import Cancelled, InvariantViolated
 from pyalluxio.obs.request_id import current_request
@@ -17,8 +18,8 @@ from pyalluxio.wire.handlers import Call, Handler, ended_by_server, parsed, seri
 from pyalluxio.wire.status import describe
 from pyalluxio.worker.block_io import CACHED_BYTES_MAX, failed
 from pyalluxio.worker.disk import Disk
-from pyalluxio.worker.read_stream import ReadStreams
-from pyalluxio.worker.sending import FileRange, chunk_bytes
+from pyalluxio.worker.read_stream import LocalBlock, ReadStreams
+from pyalluxio.worker.sending import Source, chunk_bytes
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
@@ -45,8 +46,8 @@ class Lender:
         subject, call = messages.opened(opening)
         current_request.set(None if subject == messages.UPKEEP else call)
         try:
-            if subject == messages.READ:
-                await self._read(exchange)
+            if subject in (messages.READ, messages.PART):
+                await self._read(exchange, may_lease=subject == messages.PART)
             elif subject == messages.WRITE:
                 await self._write(exchange)
             elif subject == messages.UPKEEP:
@@ -63,22 +64,39 @@ class Lender:
         else:
             exchange.end()
 
-    async def _read(self, exchange: Exchange) -> None:
+    async def _read(self, exchange: Exchange, *, may_lease: bool) -> None:
         request = pb.ReadRequest.FromString(await _next(exchange))
         async with self._reads.opened(request) as source:
-            # A few bytes are cheaper to pass on than a descriptor, which needs a second message to give it back.
-            if isinstance(source, FileRange) and request.length > CACHED_BYTES_MAX:
-                _lend(exchange, source.file.descriptor, source.file.path, source.file.disk, source.end)
-                (source.sent_bytes,) = unpacked(await _next(exchange))
+            if not isinstance(source, LocalBlock):
+                await self._relay(exchange, request, source)
                 return
-            chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
-            while response := await source.response(chunk):
-                if exchange.is_ended:
-                    return
-                exchange.post(response)
-                del response
-                await exchange.until_room()
-            await source.finish()
+            file, reader = source.file, source.reader
+            if not (may_lease and request.length < reader.length_bytes and reader.may_be_leased):
+                # A few bytes are cheaper to pass on than a descriptor, which needs a second message to give it back.
+                if request.length <= CACHED_BYTES_MAX:
+                    await self._relay(exchange, request, source)
+                else:
+                    _lend(exchange, file.descriptor, file.path, file.disk, source.end)
+                    _, source.sent_bytes = unpacked(await _next(exchange))
+                return
+            _lend(exchange, file.descriptor, file.path, file.disk, reader.length_bytes, is_lease=True)
+            end_lease = reader.lease()
+        # The stream counts as ended, and the block stays locked. Closing a local source does not wait or fail.
+        try:
+            read_count, sent_bytes = unpacked(await _next(exchange))
+            self._reads.count_cached(read_count - 1, sent_bytes)
+        finally:
+            end_lease()
+
+    async def _relay(self, exchange: Exchange, request: Any, source: Source) -> None:
+        chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
+        while response := await source.response(chunk):
+            if exchange.is_ended:
+                return
+            exchange.post(response)
+            del response
+            await exchange.until_room()
+        await source.finish()
 
     async def _write(self, exchange: Exchange) -> None:
         async with self._writes.opened(pb.WriteRequestCommand.FromString(await _next(exchange))) as target:
@@ -97,9 +115,9 @@ class Lender:
                 await target.commit()
 
 
-def _lend(exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int) -> None:
+def _lend(exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int, *, is_lease: bool = False) -> None:
     try:
-        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end)), descriptor)
+        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, is_lease)), descriptor)
     except OSError as error:
         raise failed(error, path) from error
 

@@ -1,7 +1,8 @@
 """What a serving process (S) and the main process (M) say in each kind of exchange.
 
-    READ     S: ReadRequest        M: LentFile + descriptor    S: bytes sent
+    READ     S: ReadRequest        M: LentFile + descriptor    S: reads, bytes sent
                                    or ReadResponse …           S may end early
+    PART     a READ of one chunk, whose file M may lend for further reads
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     UPKEEP   see `upkeep`
     a path   S: requests …         M: responses …              any other call, for the main process's handler
@@ -18,7 +19,7 @@ from pyalluxio.obs.request_id import HEADER
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity
 
-READ, WRITE, UPKEEP = "read", "write", "upkeep"
+READ, PART, WRITE, UPKEEP = "read", "part", "write", "upkeep"
 RESERVE, COMMIT, DISCARD = "reserve", "commit", "discard"
 
 
@@ -27,12 +28,14 @@ class LentFile(NamedTuple):
 
     directory  of its disk
     end        for a reader, where its bytes end; for a writer, how many bytes are reserved
+    is_lease   the block may serve further readers for a moment; `end` is its length then
     """
 
     path: str
     directory: str
     is_in_memory: bool
     end: int
+    is_lease: bool = False
 
 
 class Progress(NamedTuple):
