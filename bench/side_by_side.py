@@ -1,10 +1,11 @@
 """Compares the official cluster and this one under the same official load, in turn, in one run on one machine.
 
     python bench/side_by_side.py [--jars .peer/jars] [--seconds 20] [--rounds 2] [--masters 3] [--only CreateFile,Write]
+                                 [--threads 8] [--worker-processes 1]
 
 Each round starts the official 2.9.6 cluster (one master or three, one worker), runs every load against it, stops it,
 and does the same with this checkout's. The loads are the official benches' own: metadata by StressMasterBench with 32
-threads, bytes by StressClientIOBench with one thread. Figures are operations or megabytes a second; the table shows
+threads, bytes by StressClientIOBench with `--threads`. Figures are operations or megabytes a second; the table shows
 each side's median, their ratio, and the share of processor time used by masters and worker: if it is small, the figure
 measures the client, including its start. Run it on an otherwise idle machine: it prints the load average, which should
 be near 0 at the start.
@@ -29,6 +30,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from pyalluxio.processes import proc, ready
+
 ROOT = Path(__file__).resolve().parent.parent
 PEER = ROOT / "tests/peer"
 MB = 1 << 20
@@ -47,13 +50,15 @@ class Load:
     prepare: tuple[str, ...] | None = None
 
 
-def loads(seconds: int) -> list[Load]:
+def loads(seconds: int, threads: int) -> list[Load]:
     timed = ("--duration", f"{seconds}s", "--warmup", "5s")
     master = "alluxio.stress.cli.StressMasterBench"
     client = "alluxio.stress.cli.client.StressClientIOBench"
     metadata = ("--in-process", "--threads", "32", "--target-throughput", "1000000", *timed)
-    bytes_ = ("--in-process", "--threads", "1", "--file-size", "512m", "--buffer-size", "1m")
-    random_ = ("--in-process", "--threads", "1", "--file-size", "512m", "--operation", "PosRead", "--read-random")
+    # Each thread has a file.
+    files = ("--in-process", "--threads", str(threads), "--file-size", f"{min(512, 2048 // threads)}m")
+    bytes_ = (*files, "--buffer-size", "1m")
+    random_ = (*files, "--operation", "PosRead", "--read-random")
     remote = ("-Dalluxio.user.short.circuit.enabled=false",)
     memory = ("-Dalluxio.user.file.writetype.default=MUST_CACHE",)
     writes = ("--operation", "Write", "--write-type", "MUST_CACHE")
@@ -91,13 +96,20 @@ class Side:
 
 
 def cpu_s(processes: list[Path]) -> float:
-    """Return the processor time that processes have taken so far."""
-    fields = [(process / "stat").read_text().rpartition(")")[2].split() for process in processes]
+    """Return the processor time that processes have taken so far, with the serving processes of a worker."""
+    fields = [(each / "stat").read_text().rpartition(")")[2].split() for one in processes for each in with_serving(one)]
     return sum(int(each[11]) + int(each[12]) for each in fields) / os.sysconf("SC_CLK_TCK")
 
 
 def resident_mb(process: Path) -> int:
-    return int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") // MB
+    """Return the resident memory of a server; the files that its further processes map count once."""
+    pages = [[int(word) for word in (each / "statm").read_text().split()] for each in with_serving(process)]
+    return (pages[0][1] + sum(each[1] - each[2] for each in pages[1:])) * os.sysconf("SC_PAGE_SIZE") // MB
+
+
+def with_serving(process: Path) -> list[Path]:
+    serving = proc.with_variable(ready.SERVES_FOR_VARIABLE, process.name)
+    return [process, *(Path("/proc", str(each.pid)) for each in serving)]
 
 
 @contextmanager
@@ -125,12 +137,14 @@ def official(jars: Path, masters: int) -> Side:
     return Side("official", start, stop, "*.pid")
 
 
-def ours(masters: int) -> Side:
+def ours(masters: int, worker_processes: int | None = None) -> Side:
     command = [ROOT / "bin/alluxio", "process"]
 
     def start(folder: Path) -> str:
         arguments = [*command, "start", "local", "--dir", folder / "cluster", "--masters", str(masters), "--json"]
         sized = [*arguments, "-Dalluxio.worker.ramdisk.size=4GB"]
+        if worker_processes is not None:
+            sized.append(f"-Dalluxio.worker.serving.processes={worker_processes}")
         text = subprocess.run(sized, check=True, stdout=subprocess.PIPE, text=True).stdout
         return properties_of([master["rpc"] for master in json.loads(text)["masters"]])
 
@@ -178,8 +192,8 @@ def rate(load: Load, result: dict[str, object]) -> float:
         statistics_ = result["statistics"]
         assert isinstance(statistics_, dict)
         return float(statistics_["mNumSuccesses"]) / (float(str(result["durationMs"])) / 1000)
-    (of_one_thread,) = dict(result["threadCountIoMbps"]).values()  # type: ignore[call-overload]
-    return float(of_one_thread)
+    (of_all_threads,) = dict(result["threadCountIoMbps"]).values()  # type: ignore[call-overload]
+    return float(of_all_threads)
 
 
 def _digits(value: float) -> int:
@@ -193,10 +207,12 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--masters", type=int, choices=(1, 3), default=1)
     parser.add_argument("--only", default="")
+    parser.add_argument("--threads", type=int, default=1, help="of the loads that move bytes")
+    parser.add_argument("--worker-processes", type=int, help="of our worker; by default one per core")
     parser.add_argument("--json", type=Path, help="append the figures to this file")
     arguments = parser.parse_args()
     wanted = {name.strip() for name in arguments.only.split(",") if name.strip()}
-    chosen = [load for load in loads(arguments.seconds) if not wanted or load.name in wanted]
+    chosen = [load for load in loads(arguments.seconds, arguments.threads) if not wanted or load.name in wanted]
     commit = subprocess.run(
         ["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], stdout=subprocess.PIPE, text=True, check=False
     )
@@ -205,9 +221,10 @@ def main() -> int:
     rates: dict[str, dict[str, list[float]]] = {load.name: {"official": [], "ours": []} for load in chosen}
     parts: dict[str, dict[str, list[float]]] = {load.name: {"official": [], "ours": []} for load in chosen}
     for number in range(arguments.rounds):
-        for side in (official(arguments.jars, arguments.masters), ours(arguments.masters)):
+        for side in (official(arguments.jars, arguments.masters), ours(arguments.masters, arguments.worker_processes)):
             print(f"round {number + 1}, {side.name}: load average {os.getloadavg()[0]:.2f}", file=sys.stderr)
             with running(side) as (folder, address):
+                time.sleep(2)  # the further processes of our worker start after it is ready
                 servers = side.processes(folder)
                 print(
                     f"{side.name}, resident before any load: {', '.join(f'{resident_mb(each)} MB' for each in servers)}"
