@@ -214,7 +214,11 @@ class Cluster:
         """Carry out every `Ready` of a member; returns whether there was one."""
         member = self.members[id_]
         had_any = False
-        while member.is_running and id_ not in self.paused and (ready := member.core.ready()):
+        while member.is_running and id_ not in self.paused:
+            may_be_ready = member.core.may_be_ready
+            if not (ready := member.core.ready()):
+                break
+            assert may_be_ready, f"a driver would overlook {ready}"
             had_any = True
             for line in describe_ready(ready):
                 told(f"{id_} {line}")

@@ -144,6 +144,7 @@ class Driver:
         self._window: deque[tuple[Index, int]] = deque()
         self._window_bytes = 0
         self._published_role: RoleChange | None = None
+        self._members: tuple[Peer, ...] = ()
         self._connected: tuple[Peer, ...] = ()
         self._heard: dict[PeerId, float] = {}
         self._lost: set[PeerId] = set()
@@ -156,7 +157,7 @@ class Driver:
         self._look_again_at = float("-inf")
         self._leader_since_ms: int | None = None
         self._peers_status: tuple[PeerStatus, ...] = ()
-        self._recovering: tuple[bool, ...] = ()
+        self._recovering: list[bool] = []
         self._no_leader_reason = ""
         self._leaderless = LeaderlessWatch()
         self.is_stopping = False
@@ -329,7 +330,7 @@ class Driver:
         if not self._disk.has_space(self._now):
             is_final = core.is_alone or (self._hand_over is None and self._now < self._look_again_at)
             return self._disk.full_error() if is_final else errors.NotLeader("The leadership is being handed over.")
-        if core.is_alone:
+        if self._now < self.lease_clock.deadline_s or core.is_alone:
             return None
         heard_tick = core.quorum_heard_tick
         assert heard_tick is not None
@@ -356,26 +357,27 @@ class Driver:
 
     def _turn(self) -> None:
         """Carry out every `Ready` that the core has, then deliver the results to the loop."""
-        while True:
+        core = self._core
+        while self._stalled is not None or core.may_be_ready:
             ready = self._stalled
             if ready is None:
-                ready = self._core.ready(committed_bytes_max=self._room())
+                ready = core.ready(self._room())
                 if not ready:
                     break
                 self._connect()
-                self.lease_clock.publish(self._core.lease, is_alone=self._core.is_alone)
+                self.lease_clock.publish(core.lease, is_alone=core.is_alone)
                 self._send_ahead(ready)
             if not self._carry_out(ready):
                 break
-        self.lease_clock.publish(self._core.lease, is_alone=self._core.is_alone)
+        self.lease_clock.publish(core.lease, is_alone=core.is_alone)
         self._publish_role()
-        recovering = tuple(progress.recovery != 0 for progress in self._core.progress.values())
+        recovering = [progress.recovery != 0 for progress in core.progress.values()]
         if recovering != self._recovering:
             # At once: a call that waits for a member's vote would otherwise return its previous one.
             self._recovering = recovering
             self._report_peers()
         self.status = self._status_now()
-        if self._delivery.is_urgent or self._core.role is not Role.FOLLOWER or not self._options.gathers_entries:
+        if core.role is not Role.FOLLOWER or self._delivery.is_urgent or not self._options.gathers_entries:
             self._flush_delivery()
 
     def _carry_out(self, ready: Ready) -> bool:
@@ -421,7 +423,11 @@ class Driver:
 
     def _connect(self) -> None:
         """Update the transport's peers whenever they change."""
-        peers = tuple(peer for peer in self._core.peers if peer.id != self._core.id)
+        members = self._core.peers
+        if members is self._members:
+            return
+        self._members = members
+        peers = tuple(peer for peer in members if peer.id != self._core.id)
         if peers != self._connected and self._transport is not None:
             self._connected = peers
             self._transport.set_peers(peers)
@@ -503,7 +509,7 @@ class Driver:
             role=core.role,
             term=core.term,
             leader=core.leader,
-            commit_index=core.commit_index,
+            commit_index=core.log.commit_index,
             first_index=store.first_index,
             last_index=store.last_index,
             applied_index=self._inbox.applied_index,

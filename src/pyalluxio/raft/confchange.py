@@ -30,19 +30,15 @@ STAGING_PATIENCE = 3
 
 
 class Configurations:
-    """The configurations of the log, oldest first, over the one that applies while the log has none."""
+    """The configurations of the log, oldest first, over the one that applies while the log has none.
+
+    newest        the one that applies now
+    newest_index  the index of its entry; -1 if it is not in the log
+    """
 
     def __init__(self, initial: Configuration, in_log: Sequence[tuple[Index, Configuration]]) -> None:
         self._all = [(NO_INDEX, initial), *in_log]
-
-    @property
-    def newest(self) -> Configuration:
-        return self._all[-1][1]
-
-    @property
-    def newest_index(self) -> Index:
-        """The index of the newest configuration's entry; -1 if it is not in the log."""
-        return self._all[-1][0]
+        self.newest_index, self.newest = self._all[-1]
 
     def may_campaign(self, id: PeerId, commit_index: Index) -> bool:  # noqa: A002 - the field's word
         """Return whether a peer is a voter, or was one before changes that are not committed.
@@ -59,15 +55,18 @@ class Configurations:
     def append(self, index: Index, configuration: Configuration) -> None:
         assert index > self.newest_index
         self._all.append((index, configuration))
+        self.newest_index, self.newest = self._all[-1]
 
     def roll_back(self, from_index: Index) -> None:
         """Drop the configurations of entries from `from_index` on."""
         while self.newest_index >= from_index:
             self._all.pop()
+            self.newest_index, self.newest = self._all[-1]
 
     def restore(self, configuration: Configuration) -> None:
         """Use the configuration of a snapshot, which is committed like everything in it."""
         self._all = [(NO_INDEX, configuration)]
+        self.newest_index, self.newest = self._all[-1]
 
 
 class ConfigurationChange(Struct):

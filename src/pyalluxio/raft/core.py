@@ -104,10 +104,12 @@ class Core:
         initial_configuration  counts until the log holds a configuration entry
         applied_index          the state machine has everything up to here, so all of it is committed
         """
+        self.id = id
+        self.log = RaftLog(storage, applied_index)
         self._state = MemberState(
             id,
             options,
-            RaftLog(storage, applied_index),
+            self.log,
             Configurations(initial_configuration, storage.configurations()),
             hard_state.term,
             hard_state.voted_for,
@@ -141,20 +143,12 @@ class Core:
     # --- status, for reports ---------------------------------------------------------------------------------------
 
     @property
-    def id(self) -> PeerId:
-        return self._state.id
-
-    @property
     def term(self) -> Term:
         return self._state.term
 
     @property
     def voted_for(self) -> PeerId:
         return self._state.voted_for
-
-    @property
-    def log(self) -> RaftLog:
-        return self._state.log
 
     @property
     def configuration(self) -> Configuration:
@@ -179,7 +173,7 @@ class Core:
     @property
     def is_alone(self) -> bool:
         """Return whether this member is the whole quorum: then no time matters and no message is sent."""
-        return self.configuration.voters == (self.id,) and not self.progress
+        return self._state.configurations.newest.voters == (self.id,) and not self.progress
 
     @property
     def progress(self) -> Mapping[PeerId, Progress]:
@@ -189,11 +183,10 @@ class Core:
     @property
     def peers(self) -> tuple[Peer, ...]:
         """The peers that a driver has to connect to: all members, including this one, and those being added."""
-        configuration = self.configuration
-        peers = {peer.id: peer for peer in (*configuration.old_peers, *configuration.peers)}
-        if self._leading is not None:
-            peers.update({peer.id: peer for peer in self._leading.staged_peers})
-        return tuple(peers.values())
+        members = self._state.configurations.newest.members
+        if self._leading is None or self._leading.change is None:
+            return members
+        return tuple({peer.id: peer for peer in (*members, *self._leading.staged_peers)}.values())
 
     @property
     def quorum_heard_tick(self) -> int | None:
@@ -255,7 +248,7 @@ class Core:
         assert message.to == self.id, f"{message} is not for {self.id}"
         if isinstance(message, AppendRequest):
             self._on_append_request(message)
-        elif isinstance(message, AppendReply | InstallSnapshotReply):
+        elif isinstance(message, (AppendReply, InstallSnapshotReply)):
             self._on_reply(message)
         elif isinstance(message, VoteRequest):
             self._on_vote_request(message)
@@ -378,13 +371,28 @@ class Core:
 
     # --- output ----------------------------------------------------------------------------------------------------
 
+    @property
+    def may_be_ready(self) -> bool:
+        """False if `ready` would be empty, which it is after most steps; this takes a fifth of its time."""
+        state, following = self._state, self._following
+        return bool(
+            state.messages
+            or self.log.has_work
+            or state.reads
+            or state.outcomes
+            or following.restore is not None
+            or following.install.is_news
+            or (self._leading is not None and self._leading.reads)
+            or HardState(state.term, state.voted_for, state.is_recovering, state.is_new) != self._persisted
+        )
+
     def ready(self, committed_bytes_max: int = 1 << 62) -> Ready:
         """Return the work for the driver; an empty `Ready` needs no `advance`.
 
         committed_bytes_max  how much the state machine can accept now; 0: nothing
         """
         self._check_no_ready_pending()
-        if self._leading is not None:
+        if self._leading is not None and self._leading.reads:
             self._leading.continue_reads()
         state, log, following = self._state, self.log, self._following
         hard_state = HardState(state.term, state.voted_for, state.is_recovering, state.is_new)

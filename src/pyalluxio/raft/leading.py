@@ -59,7 +59,9 @@ class Leadership:
         self.transfer: Transfer | None = None
         self.is_excluded = False
         self._is_lease_over = False
-        self._reads = Reads()
+        self._lease: Lease | None = None
+        self._lease_facts: object = None
+        self.reads = Reads()
         self._call_id = 0
         self._metadata_due = NO_INDEX
         self._since = self._heartbeat_at = state.now
@@ -114,7 +116,13 @@ class Leadership:
         if self._is_lease_over or not self._has_committed_its_term:
             return None
         state = self._state
-        return lease_of(state.configurations.newest, state.id, self.progress, state.now, self._options)
+        # It is asked for several times in each turn, and changes about once per tick.
+        replies = [(each.acked_sent_at, each.promise_ticks, each.recovery) for each in self.progress.values()]
+        facts = (state.now, state.configurations.newest, replies)
+        if facts != self._lease_facts:
+            self._lease_facts = facts
+            self._lease = lease_of(state.configurations.newest, state.id, self.progress, state.now, self._options)
+        return self._lease
 
     @property
     def _has_committed_its_term(self) -> bool:
@@ -188,12 +196,16 @@ class Leadership:
             is_possible = progress.match_index < reply.next_index <= self._log.last_index + 1
             if is_possible and reply.call_id > progress.void_up_to:
                 progress.back_off(reply.next_index)
-        elif not reply.is_heartbeat and progress.accepted(reply.match_index, reply.call_id):
-            self.advance_commit()
+        elif not reply.is_heartbeat:
+            has_more = progress.accepted(reply.match_index, reply.call_id)
+            if has_more and reply.match_index > self._log.commit_index:
+                self.advance_commit()
         self._send_entries(reply.sender, progress)
         self._send_commit(reply.sender, progress)
-        self._drive_change()
-        self._drive_transfer()
+        if self.change is not None:
+            self._drive_change()
+        if self.transfer is not None or not reply.promise_ticks:  # a Java peer may expect to lead
+            self._drive_transfer()
 
     def on_install_snapshot_reply(self, reply: InstallSnapshotReply) -> None:
         """Handle a reply of this term to a notification."""
@@ -246,7 +258,7 @@ class Leadership:
         if progress.state is ProgressState.SNAPSHOT or (self._is_staged(peer) and not progress.has_attempted_snapshot):
             self._notify_snapshot(peer, progress)
             return
-        while progress.may_send(self._options.in_flight_max) and progress.next_index <= self._log.last_index:
+        while progress.next_index <= self._log.last_index and progress.may_send(self._options.in_flight_max):
             low = progress.next_index
             previous = self._position_before(low)
             if low < self._log.first_index or (previous is None and low > 0):
@@ -270,7 +282,7 @@ class Leadership:
     ) -> int:
         state = self._state
         self._call_id += 1
-        progress.called(Call(self._call_id, self._reads.round, state.now), 2 * self._options.in_flight_max)
+        progress.called(Call(self._call_id, self.reads.round, state.now), 2 * self._options.in_flight_max)
         is_voter = not self._is_staged(peer)
         state.messages.append(
             AppendRequest(
@@ -331,7 +343,7 @@ class Leadership:
 
     def _may_be_admitted(self, peer: PeerId, progress: Progress) -> bool:
         """Return whether a recovering member has everything, and no candidate a vote that it forgot; see above."""
-        return self._awaited_for_admission(peer, progress) == []
+        return bool(progress.recovery) and self._awaited_for_admission(peer, progress) == []
 
     def _awaited_for_admission(self, peer: PeerId, progress: Progress) -> list[PeerId] | None:
         """Return the voters that have not answered since a recovering member, which has caught up, lost its log.
@@ -354,18 +366,18 @@ class Leadership:
     # --- reads -----------------------------------------------------------------------------------------------------
 
     def read_index(self, context: int) -> None:
-        self._reads.ask(context)
+        self.reads.ask(context)
 
     def continue_reads(self) -> None:
         """Begin a round for new reads, and answer those that a majority has confirmed."""
         # Before its first entry is committed a leader does not know what its predecessors committed.
-        if self._reads.wait_for_round and self._has_committed_its_term:
-            self._reads.begin_round(self._log.commit_index)
+        if self.reads.wait_for_round and self._has_committed_its_term:
+            self.reads.begin_round(self._log.commit_index)
             self._send_heartbeats()
-        if self._reads.wait_for_answers:
+        if self.reads.wait_for_answers:
             acked = self._counted({peer: each.acked_round for peer, each in self.progress.items()})
-            acked[self._state.id] = self._reads.round
-            self._state.reads += self._reads.confirm(majority_value(self._state.configurations.newest, acked))
+            acked[self._state.id] = self.reads.round
+            self._state.reads += self.reads.confirm(majority_value(self._state.configurations.newest, acked))
 
     # --- membership ------------------------------------------------------------------------------------------------
 
@@ -574,7 +586,7 @@ class Leadership:
 
     def end(self) -> None:
         """Answer all waiting reads and changes: this member no longer leads."""
-        self._state.reads += self._reads.drop()
+        self._state.reads += self.reads.drop()
         if self.change is not None:
             text = "This member lost the leadership; the next leader decides whether the members are changed."
             self._state.outcomes.append(Outcome(self.change.context, errors.NotLeader(text)))

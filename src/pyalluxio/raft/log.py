@@ -12,7 +12,7 @@ from typing import Protocol
 
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.ids import Index, Term
-from pyalluxio.raft.messages import NO_TERM, Configuration, Entry, LogPosition
+from pyalluxio.raft.messages import NO_TERM, Configuration, Entry, LogPosition, within
 
 
 class Storage(Protocol):
@@ -34,7 +34,7 @@ class RaftLog:
     def __init__(self, storage: Storage, applied_index: Index) -> None:
         self._storage = storage
         self._unstable: list[Entry] = []
-        self.stable_index = storage.last_index
+        self.stable_index = self.last_index = storage.last_index
         self.truncate_from: Index | None = None
         self.commit_index = Index(max(applied_index, min(storage.last_commit_index(), storage.last_index)))
         self.handed_index = applied_index
@@ -43,10 +43,6 @@ class RaftLog:
     @property
     def first_index(self) -> Index:
         return self._storage.first_index
-
-    @property
-    def last_index(self) -> Index:
-        return Index(self.stable_index + len(self._unstable))
 
     @property
     def last_position(self) -> LogPosition:
@@ -80,20 +76,21 @@ class RaftLog:
         """Return entries of [low, high): at least one, then as many as `bytes_max` allows."""
         if low > self.stable_index:
             at = low - self.stable_index - 1
-            candidates = self._unstable[at : at + high - low]
-        else:
-            stable_high = Index(min(high, self.stable_index + 1))
-            candidates = self._storage.entries(low, stable_high, bytes_max)
-            if len(candidates) == stable_high - low and high > stable_high:
-                candidates = candidates + self._unstable[: high - stable_high]
-        taken: list[Entry] = []
-        size_bytes = 0
-        for entry in candidates:
-            size_bytes += entry.size_bytes
-            if taken and size_bytes > bytes_max:
-                break
-            taken.append(entry)
-        return taken
+            return within(self._unstable[at : at + high - low], bytes_max)
+        stable_high = Index(min(high, self.stable_index + 1))
+        stored = self._storage.entries(low, stable_high, bytes_max)
+        if high > stable_high and len(stored) == stable_high - low:
+            return within(stored + self._unstable[: high - stable_high], bytes_max)
+        return stored
+
+    @property
+    def has_work(self) -> bool:
+        """Whether there is something to write, or to hand out."""
+        return (
+            self.last_index > self.stable_index
+            or (self.handed_index < self.commit_index and self.handed_index < self.stable_index)
+            or self.truncate_from is not None
+        )
 
     def to_hand_out(self, bytes_max: int) -> list[Entry]:
         """Return the next committed and durable entries, at most `bytes_max` or one; none when that is 0."""
@@ -105,6 +102,7 @@ class RaftLog:
         """Append entries."""
         assert not entries or entries[0].index == self.last_index + 1
         self._unstable.extend(entries)
+        self.last_index = Index(self.last_index + len(entries))
 
     def merge(self, entries: tuple[Entry, ...]) -> Index | None:
         """Add a leader's entries, whose predecessor matches; return the index of the first new one, or None.
@@ -127,7 +125,7 @@ class RaftLog:
         self._unstable.clear()
         self._restored = position
         self.truncate_from = None
-        self.stable_index = self.commit_index = self.handed_index = position.index
+        self.last_index = self.stable_index = self.commit_index = self.handed_index = position.index
 
     def first_index_of_term_at(self, index: Index) -> Index:
         """Return the lowest index above the commit index from which on all terms equal that of `index`."""
@@ -157,6 +155,7 @@ class RaftLog:
     def _truncate(self, from_index: Index) -> None:
         if from_index <= self.commit_index:
             raise InvariantViolated(f"Entry {from_index} is committed (up to {self.commit_index}); it cannot change.")
+        self.last_index = Index(from_index - 1)
         if from_index > self.stable_index:
             del self._unstable[from_index - self.stable_index - 1 :]
             return

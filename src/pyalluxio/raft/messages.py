@@ -64,22 +64,26 @@ class Peer(Struct, frozen=True):
         return cls(PeerId(f"{host}_{port}"), address)
 
 
-# Not a Struct: `voters` is derived from the lists.
+# Not a Struct: `voters` and `members` are derived from the lists.
 @dataclasses.dataclass(frozen=True, slots=True)
 class Configuration:
     """The voters. While `old_peers` is not empty the change is in its joint phase: both majorities decide.
 
     voters  every id that has a vote in either half, in the order of the lists, without duplicates; cached, since each
             message uses it several times
+    members  the peers of both halves, each once
     """
 
     peers: tuple[Peer, ...]
     old_peers: tuple[Peer, ...] = ()
     voters: tuple[PeerId, ...] = dataclasses.field(init=False, repr=False, compare=False)
+    members: tuple[Peer, ...] = dataclasses.field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         voters = tuple(dict.fromkeys(peer.id for peer in (*self.peers, *self.old_peers)))
         object.__setattr__(self, "voters", voters)
+        members = {peer.id: peer for peer in (*self.old_peers, *self.peers)}
+        object.__setattr__(self, "members", tuple(members.values()))
 
     @property
     def is_joint(self) -> bool:
@@ -125,6 +129,17 @@ class Entry(Struct):
     @property
     def size_bytes(self) -> int:
         return len(self.data) + ENTRY_OVERHEAD_BYTES
+
+
+def within(entries: list[Entry], bytes_max: int) -> list[Entry]:
+    """Return the first entries: at least one, then as many as `bytes_max` allows."""
+    if len(entries) > 1:
+        size_bytes = 0
+        for count, entry in enumerate(entries):
+            size_bytes += len(entry.data) + ENTRY_OVERHEAD_BYTES
+            if count and size_bytes > bytes_max:
+                return entries[:count]
+    return entries
 
 
 class HardState(Struct, frozen=True):
@@ -357,12 +372,12 @@ class Ready(Struct):
 
     def __bool__(self) -> bool:
         return bool(
-            self.hard_state is not None
+            self.entries
+            or self.committed
+            or self.messages
+            or self.hard_state is not None
             or self.restore is not None
             or self.truncate_from is not None
-            or self.entries
-            or self.messages
-            or self.committed
             or self.reads
             or self.snapshot_wanted is not None
             or self.outcomes

@@ -18,6 +18,9 @@ class Reads:
         self._unassigned: list[int] = []
         self._pending: list[tuple[int, Index, int]] = []
 
+    def __bool__(self) -> bool:
+        return bool(self._unassigned or self._pending)
+
     @property
     def wait_for_round(self) -> bool:
         return bool(self._unassigned)

@@ -27,6 +27,8 @@ _OFFSET_RECEIVED = b"\x38"
 
 def varint(value: int) -> bytes:
     """Return a non-negative number in protobuf's base-128 form."""
+    if value < 0x4000:  # most lengths
+        return bytes((value,) if value < 0x80 else (value & 0x7F | 0x80, value >> 7))
     out = bytearray()
     while value > 0x7F:
         out.append(value & 0x7F | 0x80)

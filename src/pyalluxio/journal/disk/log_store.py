@@ -19,6 +19,7 @@ import os
 import time
 from bisect import bisect_right
 from collections.abc import Callable
+from operator import attrgetter
 from pathlib import Path
 
 from pyalluxio import errors
@@ -27,13 +28,14 @@ from pyalluxio.journal.disk import record, segment
 from pyalluxio.journal.disk.meta_file import fsync_folder, read_values, replace_file
 from pyalluxio.journal.disk.segment import HEADER, Segment, SegmentName, TornTail, scan
 from pyalluxio.obs.histogram import Histogram
-from pyalluxio.raft.messages import NO_INDEX, NO_TERM, Configuration, Entry, EntryKind, LogPosition
+from pyalluxio.raft.messages import NO_INDEX, NO_TERM, Configuration, Entry, EntryKind, LogPosition, within
 
 log = logging.getLogger(__name__)
 
 FILE_MODE = 0o640
 BASE_NAME = "raft-meta.base"
 ASIDE_NAME = "damaged"
+_SIZE_OF = attrgetter("end_offset")
 
 
 class LogStore:
@@ -99,10 +101,14 @@ class LogStore:
     @property
     def size_bytes(self) -> int:
         """The size of all segments."""
-        return sum(each.end_offset for each in self._segments)
+        size_bytes: int = sum(map(_SIZE_OF, self._segments))
+        return size_bytes
 
     def term(self, index: Index) -> Term | None:
         """Return the term of the entry at `index`, or of the last one before the log; None if unknown."""
+        cache = self._cache
+        if cache and 0 <= (at := index - cache[0].index) < len(cache):
+            return cache[at].term
         if self._base is not None and index == self._base.index:
             return self._base.term if self._base.term != NO_TERM else None
         if not self.first_index <= index <= self.last_index:
@@ -114,6 +120,9 @@ class LogStore:
 
         Raises:  JournalCorrupt: a record that was intact at the start is now damaged.
         """
+        cache = self._cache
+        if cache and cache[0].index <= low < high <= cache[-1].index + 1:
+            return within(cache[low - cache[0].index : high - cache[0].index], bytes_max)
         assert self.first_index <= low < high <= self.last_index + 1, (self.first_index, low, high, self.last_index)
         taken: list[Entry] = []
         size_bytes = 0
@@ -328,18 +337,17 @@ class LogStore:
         records: list[bytes] = []
         offsets: list[int] = []
         offset = newest.end_offset
-        at = start
-        while at < len(entries):
-            entry = entries[at]
-            assert entry.index == newest.last_index + 1 + len(records), "entries must follow the log"
+        term = entries[start].term
+        for index, entry in enumerate(entries[start:], newest.last_index + 1):
+            assert entry.index == index, "entries must follow the log"
             encoded = record.encode(entry)
-            is_full = offset + len(encoded) > self._segment_size_max_bytes and offset > len(HEADER)
-            if at > start and (is_full or entry.term != entries[start].term):
+            end = offset + len(encoded)
+            if records and (end > self._segment_size_max_bytes or entry.term != term):
                 break
             offsets.append(offset)
             records.append(encoded)
-            offset += len(encoded)
-            at += 1
+            offset = end
+        at = start + len(records)
         assert self._fd is not None
         try:
             segment.write_fully(self._fd, b"".join(records), newest.end_offset)
@@ -349,9 +357,8 @@ class LogStore:
         self._is_dirty = True
         newest.offsets.extend(offsets)
         newest.end_offset = offset
-        newest.last_term = entries[start].term
-        for entry in entries[start:at]:
-            self._remember(entry)
+        newest.last_term = term
+        self._remember(entries[start:at])
         return at
 
     def _segment_for(self, entry: Entry) -> Segment:
@@ -428,13 +435,16 @@ class LogStore:
             end = min(end, self._cache[0].index)
         return holder.read(low, Index(end))
 
-    def _remember(self, entry: Entry) -> None:
-        if not self._term_runs or self._term_runs[-1][1] != entry.term:
-            self._term_runs.append((entry.index, entry.term))
-        if entry.kind is not EntryKind.DATA:
-            self._remember_special(entry)
-        self._cache.append(entry)
-        self._cache_bytes += entry.size_bytes
+    def _remember(self, entries: list[Entry]) -> None:
+        """Record written entries, which are of one term."""
+        first = entries[0]
+        if not self._term_runs or self._term_runs[-1][1] != first.term:
+            self._term_runs.append((first.index, first.term))
+        for entry in entries:
+            if entry.kind is not EntryKind.DATA:
+                self._remember_special(entry)
+            self._cache_bytes += entry.size_bytes
+        self._cache += entries
         if self._cache_bytes > self._cache_bytes_max * 5 // 4:
             self._shrink_cache()
 
