@@ -28,6 +28,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import JournalCorrupt
 from pyalluxio.journal import entries as e
+from pyalluxio.wire.fields import dict_of
 from pyalluxio.wire.gen.acl_pb2 import AccessControlList, AclActions, AclEntry, NamedAclActions
 from pyalluxio.wire.gen.common_pb2 import BlockLocation
 from pyalluxio.wire.gen.journal_file_pb2 import StringPairEntry
@@ -265,7 +266,7 @@ def _compiled_encoder(attributes: dict[str, Any]) -> Callable[[Any], bytes]:
                               parts = []
                               value = entry.id
                               if value is not None:
-                                  parts.append(b"\x08" + varint(value))
+                                  parts += (b"\x08", varint(value))
                               …
                               return b"".join(parts)
     """
@@ -276,18 +277,18 @@ def _compiled_encoder(attributes: dict[str, Any]) -> Callable[[Any], bytes]:
         one = "item" if field.is_repeated else "value"
         is_map = field.message_type is not None and field.message_type.GetOptions().map_entry
         if is_map:
-            expression = f"{_tag(field)!r} + sized({_map_item(field)})"
+            pieces = _with_length(_map_item(field))
         elif field.message_type is not None:
             writer = f"write_{attribute}"
             known[writer], _ = _COMPOUND[field.message_type.full_name]
-            expression = f"{_tag(field)!r} + sized({writer}({one}))"
+            pieces = _with_length(f"{writer}({one})")
         elif field.type == field.TYPE_STRING:
-            expression = f"{_tag(field)!r} + sized({one}.encode())"
+            pieces = _with_length(f"{one}.encode()")
         else:
-            expression = f"{_tag(field)!r} + varint({one})"
+            pieces = f"varint({one})"
         if field.is_repeated:
             lines.append(f"        for item in {'value.items()' if is_map else 'value'}:")
-        lines.append(f"{'            ' if field.is_repeated else '        '}parts.append({expression})")
+        lines.append(f"{'            ' if field.is_repeated else '        '}parts += ({_tag(field)!r}, {pieces})")
     lines.append('    return b"".join(parts)')
     exec("\n".join(lines), known)
     return known["encode"]  # type: ignore[no-any-return]
@@ -327,6 +328,11 @@ def _compiled_decoder(cls: type[Struct], attributes: dict[str, Any]) -> Callable
     return known["decode"]  # type: ignore[no-any-return]
 
 
+def _with_length(expression: str) -> str:
+    """Return the expressions for the length of some bytes, and for the bytes."""
+    return f"varint(len(data := {expression})), data"
+
+
 def _map_item(field: Any) -> str:
     """Return the expression for one pair of a map: a message of key (1) and value (2), texts or bytes."""
     value = field.message_type.fields_by_name["value"]
@@ -344,7 +350,7 @@ def _tag(field: Any) -> bytes:
 def _reader(field: Any) -> Callable[[Any], Any] | None:
     """Return the function that converts a field's value to an attribute; None if they are equal."""
     if field.message_type is not None:
-        return dict if field.message_type.GetOptions().map_entry else _COMPOUND[field.message_type.full_name][1]
+        return dict_of if field.message_type.GetOptions().map_entry else _COMPOUND[field.message_type.full_name][1]
     if field.enum_type is not None:
         return _ENUMS[field.enum_type.full_name]
     return tuple if field.is_repeated else None
@@ -359,10 +365,12 @@ def _sized(data: bytes) -> bytes:
     return _varint(len(data)) + data
 
 
+@lru_cache(maxsize=1024)
 def _varint(value: int) -> bytes:
     """Return protobuf's encoding of an int64, composed of pieces of 14 bits; a negative number takes ten bytes.
 
     It runs for every field of every write, in half the time of `wire.frames.varint`; creating its tables takes 2 ms.
+    Most values repeat from entry to entry: flags, lengths, the time, the parent.
     """
     if 0 <= value < 1 << 14:
         return _LAST[value]

@@ -13,9 +13,10 @@ import lmdb
 import pytest
 
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.master.metastore.store import LmdbStore
+from pyalluxio.master.metastore.store import LmdbStore, LmdbTx
 from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
-from pyalluxio.master.state.tx import BLOCKS, COUNTERS, EDGES, INODES, TEXTS, StoreFailed
+from pyalluxio.master.state.mount_table import MountInfo, MountTable
+from pyalluxio.master.state.tx import BLOCKS, COUNTERS, EDGES, INODES, MOUNTS, TEXTS, StoreFailed
 from tests.contract.test_tx import inode
 
 SMALL = 1 << 24
@@ -247,4 +248,32 @@ def test_an_id_that_cannot_be_names_nothing(tmp_path: Path) -> None:
     assert tx.get(INODES, -1) is None
     assert tx.get(BLOCKS, -(1 << 63)) is None
     tx.abort()
+    store.close()
+
+
+def test_the_writer_starts_from_the_committed_state(tmp_path: Path) -> None:
+    """It keeps rows decoded between transactions: those of an aborted batch or a replaced state would be served."""
+    store = LmdbStore(tmp_path, map_size_bytes=SMALL)
+
+    def write(number: int) -> LmdbTx:
+        tx = store.begin()
+        tx.put(COUNTERS, "n", number)
+        tx.put(INODES, 7, inode(length_bytes=number))
+        tx.put(MOUNTS, 0, mounts(number))
+        return tx
+
+    def mounts(number: int) -> MountTable:
+        return MountTable().with_mount(MountInfo("/m", "/ufs", number))
+
+    def seen() -> tuple[object, ...]:
+        tx = store.begin()
+        found = tx.get(COUNTERS, "n"), tx.get(INODES, 7), tx.get(MOUNTS, 0)
+        tx.commit()
+        return found
+
+    write(1).commit()
+    write(2).abort()
+    assert seen() == (1, inode(length_bytes=1), mounts(1))
+    store.replace((tmp_path / "data.mdb").unlink)
+    assert seen() == (None, None, None)
     store.close()

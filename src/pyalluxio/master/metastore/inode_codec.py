@@ -11,6 +11,7 @@ from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.wire.fields import dict_of
 from pyalluxio.wire.gen.acl_pb2 import EXECUTE, READ, WRITE, AccessControlList, AclAction
 from pyalluxio.wire.gen.meta_inode_pb2 import Inode as InodeRecord
 
@@ -23,27 +24,12 @@ _BITS = (4, 2, 1)
 
 
 def encode(inode: Inode) -> bytes:
-    """Return the record of an inode. Cost: about 5 us."""
-    record = InodeRecord(
-        id=inode.id,
-        creation_time_ms=inode.creation_time_ms,
-        is_directory=inode.is_directory,
-        ttl=inode.ttl_ms,
-        ttl_action=inode.ttl_action,  # type: ignore[arg-type]
-        last_modified_ms=inode.last_modified_ms,
-        name=inode.name,
-        parent_id=inode.parent_id,
-        persistence_state=inode.persistence_state,
-        is_pinned=inode.pinned,
-        access_acl=_acl_record(inode.acl),
-        ufs_fingerprint=inode.ufs_fingerprint,
-        last_accessed_ms=inode.last_accessed_ms,
-    )
-    if inode.medium_types:
-        record.medium_type.extend(inode.medium_types)
-    if inode.xattr:
-        record.xAttr.update(inode.xattr)
+    """Return the record of an inode."""
+    # Parsing the fields that many inodes share is several times as fast as setting them.
+    common = _common_fields(inode.acl, inode.persistence_state, inode.pinned, inode.ttl_ms, inode.ttl_action)
     if inode.is_directory:
+        record = InodeRecord.FromString(common)
+        record.is_directory = True
         record.is_mount_point = inode.mount_point
         record.has_direct_children_loaded = inode.direct_children_loaded
         record.child_count = inode.child_count
@@ -52,22 +38,63 @@ def encode(inode: Inode) -> bytes:
             record.default_acl.isDefault = True
             record.default_acl.isEmpty = False
     else:
-        record.block_size_bytes = inode.block_size_bytes
-        record.blocks.extend(inode.block_ids)
-        record.is_cacheable = inode.cacheable
-        record.is_completed = inode.completed
+        copies = (inode.replication_durable, inode.replication_min, inode.replication_max)
+        of_file = _file_fields(inode.block_size_bytes, inode.cacheable, inode.completed, copies, inode.persist_job_id)
+        record = InodeRecord.FromString(common + of_file)
         record.length = inode.length_bytes
-        record.replication_durable = inode.replication_durable
-        record.replication_max = inode.replication_max
-        record.replication_min = inode.replication_min
-        record.persist_job_id = inode.persist_job_id
-        record.persist_job_temp_ufs_path = inode.temp_ufs_path
+        if inode.block_ids:
+            record.blocks.extend(inode.block_ids)
+        if inode.temp_ufs_path:
+            record.persist_job_temp_ufs_path = inode.temp_ufs_path
+    record.id = inode.id
+    record.parent_id = inode.parent_id
+    record.name = inode.name
+    record.creation_time_ms = inode.creation_time_ms
+    record.last_modified_ms = inode.last_modified_ms
+    record.last_accessed_ms = inode.last_accessed_ms
+    record.ufs_fingerprint = inode.ufs_fingerprint
+    if inode.medium_types:
+        record.medium_type.extend(inode.medium_types)
+    if inode.xattr:
+        xattr = record.xAttr
+        for name, value in inode.xattr.items():
+            xattr[name] = value
     return record.SerializeToString()
+
+
+@lru_cache(maxsize=4096)
+def _common_fields(acl: Acl, persistence_state: str, pinned: bool, ttl_ms: int, ttl_action: TtlAction) -> bytes:
+    return InodeRecord(
+        access_acl=_acl_record(acl),
+        persistence_state=persistence_state,
+        is_pinned=pinned,
+        ttl=ttl_ms,
+        ttl_action=ttl_action,  # type: ignore[arg-type]
+    ).SerializeToString()
+
+
+@lru_cache(maxsize=256)
+def _file_fields(
+    block_size_bytes: int, cacheable: bool, completed: bool, copies: tuple[int, int, int], persist_job_id: int
+) -> bytes:
+    durable, least, most = copies
+    return InodeRecord(
+        is_directory=False,
+        block_size_bytes=block_size_bytes,
+        is_cacheable=cacheable,
+        is_completed=completed,
+        replication_durable=durable,
+        replication_min=least,
+        replication_max=most,
+        persist_job_id=persist_job_id,
+        persist_job_temp_ufs_path="",
+    ).SerializeToString()
 
 
 def decode(data: bytes) -> Inode:
     """Return the inode of a record."""
     record = InodeRecord.FromString(data)
+    medium_types, xattr = tuple(record.medium_type[:]), dict_of(record.xAttr) or None
     if record.is_directory:
         default = record.default_acl if record.HasField("default_acl") else None
         return Inode(
@@ -83,8 +110,8 @@ def decode(data: bytes) -> Inode:
             record.is_pinned,
             record.ttl,
             _TTL_ACTIONS[record.ttl_action],
-            tuple(record.medium_type),
-            dict(record.xAttr) or None,
+            medium_types,
+            xattr,
             record.ufs_fingerprint,
             record.is_mount_point,
             record.has_direct_children_loaded,
@@ -104,8 +131,8 @@ def decode(data: bytes) -> Inode:
         record.is_pinned,
         record.ttl,
         _TTL_ACTIONS[record.ttl_action],
-        tuple(record.medium_type),
-        dict(record.xAttr) or None,
+        medium_types,
+        xattr,
         record.ufs_fingerprint,
         False,
         False,
@@ -115,7 +142,7 @@ def decode(data: bytes) -> Inode:
         record.length,
         record.is_completed,
         record.is_cacheable,
-        tuple(record.blocks),
+        tuple(record.blocks[:]),
         record.replication_durable,
         record.replication_min,
         record.replication_max,

@@ -6,7 +6,8 @@ Rule 3: nothing is fsynced per commit. The Raft log is the truth; `store_marker`
         be used.
 
 Inodes, the mount table and the counters are decoded once per transaction, changed as objects, and encoded at the
-commit, so a thousand creates in one directory write its record once. Committed inodes are also kept decoded for reads.
+commit, so a thousand creates in one directory write its record once. After the commit they stay decoded, for reads and
+for the next transactions.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ import lmdb
 
 from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.master.metastore.table_codec import CODECS
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import COUNTERS, EDGES, INODES, MOUNTS, TABLES, StoreFailed, Table
 
 K = TypeVar("K")
@@ -37,10 +39,11 @@ READERS_MAX = 1024
 IN_USE_INTERVAL_S = 0.02
 COPY_PART_BYTES = 256 << 10
 CACHED_INODES_MAX = 15_000  # about 12 MB
+# By the reads of one view: a listing of a large folder would otherwise evict every inode, its own later ones included.
+EVICTIONS_MAX = 100
 
 _UNREAD: Any = object()
-_OBJECTS = frozenset(table.name for table in (INODES, MOUNTS, COUNTERS))  # written at the commit
-_KNOWN = _OBJECTS | {EDGES.name}  # cached by a write transaction after the first read, None included
+_OBJECTS = (INODES, MOUNTS, COUNTERS)  # written at the commit
 
 
 class LmdbStore:
@@ -69,6 +72,7 @@ class LmdbStore:
         # For metrics. Threads that read at the same moment may miss a count.
         self.cache_hits = self.cache_misses = self.cache_evictions = 0
         self._mounts: tuple[Any] | None = None  # the decoded mount table, if known
+        self._counters: dict[str, int | None] = {}  # the committed ones that the writer has used
         self._lock = threading.Lock()
         # Even: the number of commits, doubled. Odd: a commit is in progress, and the cache is not consistent.
         self._version = 0
@@ -242,10 +246,15 @@ class LmdbStore:
             self._open()
             self._cache.clear()
             self._mounts = None
+            self._counters = {}
             self._version += 1
 
-    def _committed(self, transaction: Any, inodes: dict[int, Any], mounts_changed: bool) -> None:
-        """Commit, and update the caches; `inodes` are those that changed, None for deleted or unknown ones."""
+    def _committed(self, transaction: Any, inodes: dict[int, Any], known: dict[str, dict[Any, Any]]) -> None:
+        """Commit, and update the caches.
+
+        inodes  those that changed, None for deleted ones
+        known   the rows that the transaction has read or written, by table
+        """
         with self._lock:
             self._version += 1
             try:
@@ -259,28 +268,34 @@ class LmdbStore:
                 while len(cache) > self._cached_inodes_max:
                     cache.popitem(last=False)
                     self.cache_evictions += 1
-                if mounts_changed:
-                    self._mounts = None
+                self._counters = known[COUNTERS.name]
+                if 0 in (mounts := known[MOUNTS.name]):
+                    self._mounts = (mounts[0],)
             finally:
                 self._version += 1
 
-    def _remember(self, version: int, key: int, value: Any) -> None:
+    def _remember(self, version: int, key: int, value: Any) -> bool:
+        """Cache an inode that was read from this version of the state; return whether another one was evicted."""
         with self._lock:
-            if version == self._version:
-                if len(self._cache) >= self._cached_inodes_max:
-                    self._cache.popitem(last=False)
-                    self.cache_evictions += 1
-                self._cache[key] = value
+            if version != self._version:
+                return False
+            is_full = len(self._cache) >= self._cached_inodes_max
+            if is_full:
+                self._cache.popitem(last=False)
+                self.cache_evictions += 1
+            self._cache[key] = value
+            return is_full
 
 
 class LmdbReadTx:
     """A view of one committed state."""
 
-    __slots__ = ("_databases", "_store", "_transaction", "_version")
+    __slots__ = ("_databases", "_evictions", "_store", "_transaction", "_version")
 
     def __init__(self, store: LmdbStore) -> None:
         self._store = store
         self._databases = store._databases
+        self._evictions = 0
         version = store._version
         self._transaction = store._environment.begin(buffers=False)
         # After a commit between the two lines, the cache may belong to another state than the view.
@@ -296,8 +311,8 @@ class LmdbReadTx:
                 return cached
             store.cache_misses += 1
             found = _read(self._transaction, self._databases, table, key)
-            if found is not None and self._version >= 0:
-                store._remember(self._version, key, found)  # type: ignore[arg-type]
+            if found is not None and self._version >= 0 and self._evictions < EVICTIONS_MAX:
+                self._evictions += store._remember(self._version, key, found)  # type: ignore[arg-type]
             return found
         if table is MOUNTS:
             mounts: V | None = self._mount_table()
@@ -338,6 +353,8 @@ class LmdbReadTx:
 class LmdbTx:
     """The open write transaction."""
 
+    __slots__ = ("_databases", "_dirty", "_ended", "_flushed_inodes", "_known", "_store", "_thread", "_transaction")
+
     def __init__(self, store: LmdbStore, transaction: Any) -> None:
         self._store = store
         self._databases = store._databases
@@ -346,18 +363,37 @@ class LmdbTx:
         self._ended = False
         # The current values of everything read or written; None means absent. Changes to tables in `_dirty` are kept
         # here.
-        self._known: dict[str, dict[Any, Any]] = {name: {} for name in _KNOWN}
-        self._dirty: dict[str, set[Any]] = {name: set() for name in _OBJECTS}
+        self._known: dict[str, dict[Any, Any]] = {
+            INODES.name: {},
+            EDGES.name: {},
+            COUNTERS.name: store._counters.copy(),
+            MOUNTS.name: {} if store._mounts is None else {0: store._mounts[0]},
+        }
+        self._dirty: dict[str, set[Any]] = {INODES.name: set(), MOUNTS.name: set(), COUNTERS.name: set()}
         self._flushed_inodes: set[int] = set()
 
     def get(self, table: Table[K, V], key: K) -> V | None:
         known = self._known.get(table.name)
         if known is None:
             return _read(self._transaction, self._databases, table, key)
-        value: V | None = known.get(key, _UNREAD)
+        value: Any = known.get(key, _UNREAD)
         if value is _UNREAD:
-            value = known[key] = _read(self._transaction, self._databases, table, key)
-        return value
+            if table is INODES:
+                value = self._committed_inode(key)  # type: ignore[arg-type]
+            else:
+                value = _read(self._transaction, self._databases, table, key)
+            known[key] = value
+        return value  # type: ignore[no-any-return]
+
+    def _committed_inode(self, inode_id: int) -> Inode | None:
+        """Return an inode that this transaction has not changed."""
+        store = self._store
+        inode = store._cache.get(inode_id)
+        if inode is None:
+            inode = _read(self._transaction, self._databases, INODES, inode_id)
+            if inode is not None and inode.is_directory:  # the next change is likely to pass through it again
+                store._remember(store._version, inode_id, inode)
+        return inode
 
     def put(self, table: Table[K, V], key: K, value: V) -> None:
         name = table.name
@@ -392,7 +428,7 @@ class LmdbTx:
     def scan(
         self, table: Table[K, V], start: K | None = None, end: K | None = None, *, reverse: bool = False
     ) -> Iterator[tuple[K, V]]:
-        if table.name in _OBJECTS:
+        if table.name in self._dirty:
             self._flush(table)
         return _scan(self._transaction, self._databases, table, start, end, reverse)
 
@@ -403,13 +439,13 @@ class LmdbTx:
         """
         if threading.get_ident() != self._thread:
             raise InvariantViolated("A write transaction must be committed on the thread that began it.")
-        mounts_changed = bool(self._dirty[MOUNTS.name])
         try:
-            for table in (INODES, MOUNTS, COUNTERS):
-                self._flush(table)
+            for table in _OBJECTS:
+                if self._dirty[table.name]:
+                    self._flush(table)
             known = self._known[INODES.name]
             changed = {inode_id: known.get(inode_id) for inode_id in self._flushed_inodes}
-            self._store._committed(self._transaction, changed, mounts_changed)
+            self._store._committed(self._transaction, changed, self._known)
         except lmdb.Error as error:
             raise self._store.failure(error) from error
         finally:
@@ -451,7 +487,7 @@ def _read(transaction: Any, databases: dict[str, Any], table: Table[K, V], key: 
         key_bytes = codec.key(key)
     except struct.error:
         return None  # callers may pass any number, and no row has a negative id
-    data = transaction.get(key_bytes, db=databases[table.name])
+    data = transaction.get(key_bytes, None, databases[table.name])
     if data is None:
         return None
     value: V = codec.decode(data)

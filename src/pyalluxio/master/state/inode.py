@@ -5,10 +5,10 @@ Both kinds are one class, as in the record on disk; the fields of the other kind
 
 from __future__ import annotations
 
-from copy import copy
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.state.acl import Acl
@@ -64,7 +64,7 @@ class Inode(Struct, gc=False):
 
     def copy(self) -> Inode:
         """Return a copy that may be changed."""
-        return copy(self)
+        return replace(self)
 
     @property
     def owner(self) -> str:
