@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 MISSING = None
 DIGEST_EVERY = 25
+SHARED_TRANSACTION = "entries share a transaction"
 # What is counted whenever it is looked at: a check that never has anything to check is worth nothing.
 ONE_LEADER = "check: one leader a term"
 LEADER_COMPLETE = "check: a leader holds what is committed"
@@ -97,6 +98,7 @@ class Checker:
         self.acknowledged = 0
         self.seen: dict[str, int] = {}
         self._changes: dict[int, dict[str, dict[Any, Any]]] = {}
+        self._followed = -1
         self._digests: dict[int, str] = {}
         self._stored: dict[tuple[Term, int], tuple[Entry, Term | None]] = {}
 
@@ -156,18 +158,27 @@ class Checker:
                 check(key not in self.operations, f"operation {key} is applied at {entry.index} for the second time")
                 self.operations[key] = entry.index
 
-    def written(self, id_: PeerId, store: SimStore, changes: dict[str, dict[Any, Any]]) -> None:
-        """A member commits a transaction to its store: at equal index all members must make equal changes."""
+    def written(self, id_: PeerId, store: SimStore, before: int, changes: dict[str, dict[Any, Any]]) -> None:
+        """A member commits the entries after `before` to its store: all members must make equal changes for them."""
         if APPLIED not in changes.get(META.name, {}):
             return  # a store that failed is tried
         index = read_applied(store)[0]
         state = {name: rows for name, rows in changes.items() if name != "meta" and rows}
-        known = self._changes.get(index)
-        if known is None:
-            self._changes[index] = state
+        indexes = [entry.index for entry in self.agreed[before + 1 : index + 1] if entry.kind is EntryKind.DATA]
+        # Only the last one can be new: a leader applies all earlier entries before it proposes one.
+        if index > self._followed:
+            self._followed = index
             self._follow(index, store, state)
-        else:
+        if len(indexes) > 1:
+            self.count(SHARED_TRANSACTION)
+        if indexes == [index] and index not in self._changes:
+            self._changes[index] = state
+        elif all(each in self._changes for each in indexes):
             self.count(SAME_CHANGES)
+            known: dict[str, dict[Any, Any]] = {}
+            for each in indexes:
+                for name, rows in self._changes[each].items():
+                    known.setdefault(name, {}).update(rows)
             if known != state:
                 names = [name for name in known.keys() | state.keys() if known.get(name) != state.get(name)]
                 raise Violation(f"{id_} changes other rows than its peers at entry {index}: {sorted(names)}")

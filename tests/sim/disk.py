@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from pyalluxio.ids import Index, Term
+from pyalluxio.master.commit.applied import read_applied
 from pyalluxio.master.state.tx import StoreFailed
 from pyalluxio.raft.messages import Configuration, Entry, HardState, LogPosition, Restore
 from tests.dict_store import DictStore
@@ -37,7 +38,8 @@ StoreImage = dict[str, dict[Any, Any]]  # rows by table
 class SimStore(DictStore):
     """The namespace of one member, which reports what each commit changes; a commit is complete or absent."""
 
-    def __init__(self, disk: SimDisk, on_write: Callable[[SimStore, dict[str, dict[Any, Any]]], None]) -> None:
+    def __init__(self, disk: SimDisk, on_write: Callable[[SimStore, Index, dict[str, dict[Any, Any]]], None]) -> None:
+        """on_write  gets the index that was applied before a transaction, and its rows"""
         super().__init__()
         self._disk = disk
         self._on_write = on_write
@@ -49,8 +51,9 @@ class SimStore(DictStore):
         self._disk.commit_state(lambda: self._commit(changes))
 
     def _commit(self, changes: dict[str, dict[Any, Any]]) -> None:
+        before, _ = read_applied(self)
         super()._write(changes)
-        self._on_write(self, changes)
+        self._on_write(self, before, changes)
 
     def image(self) -> StoreImage:
         """Return a copy of the committed state."""

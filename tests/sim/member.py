@@ -196,21 +196,24 @@ class Member:
         self.master.pipeline.on_role(change)
 
     def committed(self, entries: list[Entry]) -> None:
+        # A snapshot may have taken the place of some meanwhile.
+        entries = [entry for entry in entries if entry.index > self._delivered_index]
         for entry in entries:
-            if entry.index <= self._delivered_index:
-                continue  # a snapshot has taken its place meanwhile
             check(
                 entry.index == self._delivered_index + 1,
                 f"{self.id} is given entry {entry.index} behind {self._delivered_index}",
             )
             self._delivered_index = entry.index
             self.sim.checker.handed(self.id, entry)
-            self.master.pipeline.on_committed([entry])
+            if not self.sim.has_direct_links:
+                self.master.pipeline.on_committed([entry])
+        if self.sim.has_direct_links:  # these runs also apply several entries in one transaction
+            self.master.pipeline.on_committed(entries)
         self._take_snapshot_when_due()
 
-    def _written(self, store: SimStore, changes: dict[str, dict[Any, Any]]) -> None:
+    def _written(self, store: SimStore, before: Index, changes: dict[str, dict[Any, Any]]) -> None:
         if store is self.store:
-            self.sim.checker.written(self.id, store, changes)
+            self.sim.checker.written(self.id, store, before, changes)
 
     # --- snapshots -------------------------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ import pytest
 
 from tests.scale import IS_FULL
 from tests.sim import direct_links
-from tests.sim.checker import CHECKS, HEALED, Violation
+from tests.sim.checker import CHECKS, HEALED, SHARED_TRANSACTION, Violation
 from tests.sim.plots import PLOTS
 from tests.sim.simulation import DIRECT_FROM, Simulation
 
@@ -111,7 +111,7 @@ def test_direct_links_meet_every_trouble() -> None:
         sim = Simulation(seed)
         sim.run()
         seen.update(sim.checker.seen)
-    assert [what for what in direct_links.TROUBLES if not seen[what]] == []
+    assert [what for what in (*direct_links.TROUBLES, SHARED_TRANSACTION) if not seen[what]] == []
 
 
 def test_the_same_seed_gives_the_same_run() -> None:

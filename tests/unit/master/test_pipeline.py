@@ -11,12 +11,15 @@ import pytest
 
 from pyalluxio.errors import Busy, DiskFull, FileDoesNotExist, Internal, InvariantViolated, NotLeader
 from pyalluxio.ids import Index, Term
+from pyalluxio.journal import codec
 from pyalluxio.journal.entries import BlockInfoEntry, JobProgressEntry
-from pyalluxio.journal.node import EntryKind, LogPosition, Role
+from pyalluxio.journal.node import CommittedEntry, EntryKind, LogPosition, Role
 from pyalluxio.master.commit import batch as batch_module
-from pyalluxio.master.commit.applied import read_applied
-from pyalluxio.master.commit.pipeline import Batch
+from pyalluxio.master.commit.applied import read_applied, read_configuration
+from pyalluxio.master.commit.pipeline import BUSY_QUEUE_LENGTH, Batch
+from pyalluxio.raft.messages import Configuration, Peer
 from tests.unit.master.pipeline_harness import Cluster, add, look, settle
+from tests.waiting import until
 
 
 async def test_reply_leaves_after_the_commit() -> None:
@@ -114,6 +117,59 @@ async def test_standby_applies_what_the_leader_wrote() -> None:
     assert standby.length(9) == 7
     assert standby.commits == [False]
     assert read_applied(standby.store) == (1, 1)
+
+
+def log_of(*kinds: EntryKind) -> list[CommittedEntry]:
+    """Return entries of these kinds; those with data add the blocks 0, 1, 2 and so on."""
+    entries = [CommittedEntry(Term(1), Index(index), kind) for index, kind in enumerate(kinds)]
+    for block, entry in enumerate(entry for entry in entries if entry.kind is EntryKind.DATA):
+        entry.data = codec.encode_batch([BlockInfoEntry(block, 7)], block)
+    return entries
+
+
+async def test_standby_shares_a_transaction_up_to_a_list_of_members() -> None:
+    """A snapshot has the members as of its position: a list must neither be skipped, nor be stored too early."""
+    data, metadata, members = EntryKind.DATA, EntryKind.METADATA, Configuration((Peer.at("m:1"),))
+    log = log_of(data, metadata, data, metadata, EntryKind.CONFIGURATION, data, data, metadata)
+    log[4].configuration = members
+    standby = Cluster()
+    standby.pipeline.on_committed(log)
+    assert [standby.length(block) for block in range(4)] == [7] * 4
+    assert standby.commits == [False, False]
+    assert (read_applied(standby.store), read_configuration(standby.store)) == ((6, 1), (4, members))
+    assert standby.journal.applied_to == 7
+
+
+async def test_entries_of_a_shared_transaction_that_fails_are_all_applied_later() -> None:
+    """None of them is in the store, so none may count as applied."""
+    standby = Cluster()
+    standby.store.fails = "commit"
+    standby.pipeline.on_committed(log_of(EntryKind.DATA, EntryKind.METADATA, EntryKind.DATA))
+    assert standby.journal.applied_to == -1
+    standby.store.fails = None
+    await until(lambda: standby.journal.applied_to == 2)
+    assert [standby.length(block) for block in range(2)] == [7, 7]
+
+
+@pytest.mark.parametrize(("waiting", "proposed"), [(1, 0), (BUSY_QUEUE_LENGTH, 1)], ids=["calm", "busy"])
+async def test_a_busy_leader_proposes_before_it_replies(waiting: int, proposed: int) -> None:
+    """Otherwise the quorum is idle during all replies of a batch; but a single reply must not wait for other work."""
+    cluster = Cluster()
+    cluster.lead()
+
+    async def proposed_at_the_reply() -> int:
+        await cluster.pipeline.submit(add(0))
+        return len(cluster.journal.pending)
+
+    first = asyncio.ensure_future(proposed_at_the_reply())
+    await settle()
+    others = asyncio.gather(*(cluster.pipeline.submit(add(block + 1)) for block in range(waiting)))
+    await settle()
+    cluster.journal.commit()
+    assert await first == proposed
+    await settle()
+    cluster.journal.commit()
+    await others
 
 
 async def test_lost_leadership_then_committed_after_all_gives_the_real_reply() -> None:

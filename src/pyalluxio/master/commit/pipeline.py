@@ -28,7 +28,8 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from types import GeneratorType
 from typing import Any, Protocol, TypeVar
 
 from pyalluxio.errors import AlluxioError, Busy, Internal, InvariantViolated, NotLeader
@@ -55,6 +56,9 @@ BATCH_BYTES_MAX = 1 << 20
 BATCH_TIME_S = 0.005
 # How long one step of the loop applies committed entries. A standby that catches up gets 32 MB of them at once.
 APPLY_TIME_S = 0.01
+# With so many operations waiting, the next batch is proposed before the replies of the last one are sent: the quorum
+# then writes while this loop replies. With fewer, the replies come first.
+BUSY_QUEUE_LENGTH = 16
 QUEUE_LENGTH_MAX = 20_000
 # How long an operation waits for a path that another one has locked.
 LOCK_TIMEOUT_S = 60.0
@@ -297,13 +301,14 @@ class Pipeline:
             return False
         emitted = len(batch.entries)
         try:
-            if any(self._locks.blocks(path, job.own_lock) for path in job.paths):
-                raise _Locked
+            for path in job.paths:
+                if self._locks.blocks(path, job.own_lock):
+                    raise _Locked
             if job.generator is not None:
                 job.generator.send(batch)
                 return True
             result = job.operation(batch)
-            if isinstance(result, Generator):
+            if isinstance(result, GeneratorType):
                 job.generator = result
                 next(result)
                 return True
@@ -470,7 +475,7 @@ class Pipeline:
     def _take_committed(self) -> None:
         """Apply delivered entries for up to `APPLY_TIME_S`; the rest follow in the loop's next steps.
 
-        Raises:   StoreFailed: the first remaining entry could not be applied.
+        Raises:   StoreFailed: the first remaining entries could not be applied.
         """
         committed = self._committed
         end_s = self._monotonic_s() + APPLY_TIME_S
@@ -478,13 +483,27 @@ class Pipeline:
             entry = committed[0]
             # An older entry was delivered before a snapshot replaced the state, which includes it.
             if entry.index > self.applied_index:
-                self._take(entry)
+                if self._batch is None and entry.kind is EntryKind.DATA:
+                    entry = self._apply(self._data_until(end_s), None)
+                else:
+                    self._take(entry)
                 self.applied_index, self.applied_term = entry.index, entry.term
-            committed.popleft()
+            while committed.popleft() is not entry:
+                pass
             if committed and self._monotonic_s() >= end_s:
                 self._continues_soon = True
                 asyncio.get_running_loop().call_soon(self._continue)
                 return
+
+    def _data_until(self, end_s: float) -> Iterator[CommittedEntry]:
+        """Yield waiting entries with data, for one transaction: its commit takes longer than a small entry."""
+        for entry in self._committed:
+            if entry.kind is EntryKind.CONFIGURATION:
+                return
+            if entry.kind is EntryKind.DATA:
+                yield entry
+                if self._monotonic_s() >= end_s:
+                    return
 
     def _is_own(self, entry: CommittedEntry) -> bool:
         """Return whether an entry is the batch that was proposed last."""
@@ -499,7 +518,7 @@ class Pipeline:
             if own is not None and not own.is_detached:
                 self._commit(own, entry)
             else:
-                self._apply(entry, own)
+                self._apply([entry], own)
         elif entry.configuration is not None:
             self._unwritten_configuration = configuration_bytes(entry.index, entry.configuration)
 
@@ -578,20 +597,22 @@ class Pipeline:
         self._batch = None
         self._finish(batch, changed)
 
-    def _apply(self, entry: CommittedEntry, own: Batch | None) -> None:
-        """Apply an entry that no transaction is open for: replay, a standby, the batch of a lost leadership."""
+    def _apply(self, entries: Iterable[CommittedEntry], own: Batch | None) -> CommittedEntry:
+        """Apply entries that no transaction is open for: replay, a standby, the batch of a lost leadership.
+
+        Returns the last one; there is at least one, and all have data.
+        """
         assert self._batch is None or self._batch.is_detached, "a leader has one proposal under way"
         tx = self._store.begin()
         effects: list[Effect] = []
         try:
             next_sequence = tx.get(COUNTERS, NEXT_SEQUENCE) or 0
-            for sequence, inner in codec.decode_batch(entry.data):
-                if (
-                    isinstance(inner, PrimacyMarker) or sequence < next_sequence
-                ):  # the latter: repeated by a Java leader
-                    continue
-                effects += apply(tx, sequence, inner)
-                next_sequence = sequence + 1
+            for entry in entries:
+                for sequence, inner in codec.decode_batch(entry.data):
+                    # A Java leader may repeat a sequence number.
+                    if sequence >= next_sequence and not isinstance(inner, PrimacyMarker):
+                        effects += apply(tx, sequence, inner)
+                        next_sequence = sequence + 1
             self._write_applied(tx, entry)
             changed = tx.commit()
         except BaseException:
@@ -603,9 +624,12 @@ class Pipeline:
             self._finish(own, changed)
         else:
             self._on_commit(changed, effects, False)
+        return entry
 
     def _finish(self, batch: Batch, changed: frozenset[int]) -> None:
         self._on_commit(changed, batch.effects, not batch.is_detached)
+        if len(self._queue) >= BUSY_QUEUE_LENGTH:
+            self._schedule()
         settle_all(batch)
         self._schedule()
 
