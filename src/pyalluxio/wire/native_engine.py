@@ -119,7 +119,7 @@ class NativeEngine:
             if kind == EVENT_CANCEL:
                 task = self._tasks.get(call_id)
                 if task is not None:
-                    task.cancel()
+                    self._cancel(call_id, task)
             elif self._stopping:
                 self._front.fail(call_id, Status.UNAVAILABLE, "The server is stopping.")
             else:
@@ -127,6 +127,11 @@ class NativeEngine:
         if self._answered:
             observe_step(self._histograms, self._answered, now_s() - began_s)
             self._answered.clear()
+
+    def _cancel(self, call_id: int, task: asyncio.Task[None]) -> None:
+        task.cancel()
+        # A task that is cancelled before its first step runs none of its code.
+        task.add_done_callback(lambda _: self._tasks.pop(call_id, None))
 
     def _begin(
         self, call_id: int, method_id: int, payload: bytes, key: bytes | str | None, details: Any, began_s: float
@@ -145,11 +150,11 @@ class NativeEngine:
             current_request.set(call)
             request = handler.parse(payload)
             if handler.method.server_streaming:
-                self._spawn(call_id, method_id, self._stream(call_id, handler, request, call), began_s)
+                self._tasks[call_id] = self._loop.create_task(self._stream(call_id, method_id, request, call, began_s))
                 return
             response = handler.function(request, call)
             if inspect.isawaitable(response):
-                self._spawn(call_id, method_id, self._answer(call_id, handler, response), began_s)
+                self._tasks[call_id] = self._loop.create_task(self._answer(call_id, method_id, response, began_s))
             else:
                 self._front.respond(call_id, serialize(response))
                 self._answered.append(method_id)
@@ -157,12 +162,8 @@ class NativeEngine:
             self._fail(call_id, handler, error)
             self._answered.append(method_id)
 
-    def _spawn(self, call_id: int, method_id: int, coroutine: Any, began_s: float) -> None:
-        task = self._tasks[call_id] = self._loop.create_task(coroutine)
-        histogram = self._histograms[method_id]
-        task.add_done_callback(lambda _: histogram.observe(now_s() - began_s))
-
-    async def _answer(self, call_id: int, handler: Handler, response: Any) -> None:
+    async def _answer(self, call_id: int, method_id: int, response: Any, began_s: float) -> None:
+        handler = self._table[method_id]
         try:
             self._front.respond(call_id, serialize(await response))
         except Exception as error:
@@ -172,9 +173,10 @@ class NativeEngine:
             raise
         finally:
             self._tasks.pop(call_id, None)
+            self._histograms[method_id].observe(now_s() - began_s)
 
-    async def _stream(self, call_id: int, handler: Handler, request: Any, call: Call) -> None:
-        front = self._front
+    async def _stream(self, call_id: int, method_id: int, request: Any, call: Call, began_s: float) -> None:
+        front, handler = self._front, self._table[method_id]
         try:
             responses = handler.function(request, call)
             try:
@@ -196,6 +198,7 @@ class NativeEngine:
             raise
         finally:
             self._tasks.pop(call_id, None)
+            self._histograms[method_id].observe(now_s() - began_s)
 
     def _end(self, call_id: int, handler: Handler, cancelled: asyncio.CancelledError) -> None:
         """End a cancelled call: without a reply if the client cancelled it, with an error if the server did."""
