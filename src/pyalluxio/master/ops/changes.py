@@ -54,10 +54,6 @@ class Planned(Struct, frozen=True):
         return self.operation.run(context, self.request, results)
 
 
-def _set_attribute_at_once(context: OpContext, request: SetAttributeRequest, results: UfsResults) -> None:
-    run_at_once(set_attribute.run(context, request, results), context)
-
-
 def _set_acl_at_once(context: OpContext, request: SetAclRequest, results: UfsResults) -> None:
     run_at_once(set_acl.run(context, request), context)
 
@@ -65,7 +61,7 @@ def _set_acl_at_once(context: OpContext, request: SetAclRequest, results: UfsRes
 _RENAME_PERSISTING = Operation(rename.plan, rename.run_persisting, True)
 # A long operation keeps its path locked until it is committed, so changes of one inode would need a batch each: 180 per
 # second, instead of several thousand that share batches.
-_SET_ATTRIBUTE_OF_ONE = Operation(set_attribute.plan, _set_attribute_at_once, False)
+_SET_ATTRIBUTE_OF_ONE = Operation(set_attribute.plan, set_attribute.run_on_one, False)
 _SET_ACL_OF_ONE = Operation(lambda context, request: (), _set_acl_at_once, False)
 _OPERATIONS: dict[type[Any], Operation] = {
     CreateFileRequest: Operation(create_file.plan, create_file.run, False),

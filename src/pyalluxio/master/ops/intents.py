@@ -111,9 +111,8 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
     xattr = intents.visible(entry.xattr)
     if isinstance(entry, UpdateInodeEntry) and entry.xattr_update_strategy in (None, XAttrStrategy.TRUNCATE):
         inode = tx.get(INODES, entry.id)
-        held = {} if inode is None else inode.xattr or {}
-        kept = {key: value for key, value in held.items() if key.startswith(intents.OWN_PREFIXES)}
-        if kept:
+        if inode is not None and inode.xattr and intents.has_own(inode.xattr):
+            kept = {key: value for key, value in inode.xattr.items() if key.startswith(intents.OWN_PREFIXES)}
             xattr = {**(xattr or {}), **kept}
     return entry if xattr is entry.xattr else replace(entry, xattr=xattr)
 
@@ -124,11 +123,11 @@ def check_names(xattr: dict[str, bytes]) -> None:
     Raises:  InvalidArgument.
     """
     for key in xattr:
-        for prefix in intents.OWN_PREFIXES:
-            if key.startswith(prefix):
-                raise InvalidArgument(
-                    f'The extended attribute "{key}" is reserved for the master; choose a name without "{prefix}".'
-                )
+        if key.startswith(intents.OWN_PREFIXES):
+            prefix = next(filter(key.startswith, intents.OWN_PREFIXES))
+            raise InvalidArgument(
+                f'The extended attribute "{key}" is reserved for the master; choose a name without "{prefix}".'
+            )
 
 
 # --- as bytes ------------------------------------------------------------------------------------------------------

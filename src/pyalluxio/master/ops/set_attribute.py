@@ -12,7 +12,7 @@ from collections.abc import Generator, Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from pyalluxio.errors import AccessDenied, FileDoesNotExist, Internal, Unknown
+from pyalluxio.errors import AccessDenied, AlluxioError, FileDoesNotExist, Internal, Unknown
 from pyalluxio.journal.entries import (
     PERSISTED,
     OperationId,
@@ -137,22 +137,17 @@ def run(context: OpContext, request: SetAttributeRequest, results: UfsResults = 
     has_rights = _has_all_rights(context)
     refused: list[tuple[str, StepResult]] = []
 
-    def check_pushed(context: ReadContext, path: str, inode: Inode) -> None:
-        if _is_pushed(request, inode):
-            checks.check_ufs_mode(context, path, "Setting attributes")
-            results.at(path)
-
     def check_below(context: OpContext, path: str, inode: Inode) -> None:
         _check_below(context, request, path, inode, has_rights=has_rights)
         if request.recursive:
-            check_pushed(context, path, inode)
+            _check_pushed(context, request, path, inode, results)
 
     def change_below(context: OpContext, path: str, inode: Inode) -> None:
         if not refused:
             _change(context, request, path, inode, results, refused, everything=request.recursive)
 
     _check_inode(request, path, top)
-    check_pushed(context, path, top)
+    _check_pushed(context, request, path, top, results)
     if top.is_directory and (request.recursive or request.replicates):
         context = yield from for_each_below(context, top, path, check_below)
     if top.is_directory and (request.recursive or request.replicates or request.pinned is not None):
@@ -163,18 +158,35 @@ def run(context: OpContext, request: SetAttributeRequest, results: UfsResults = 
     if not refused:
         _change(context, request, path, now, results, refused, everything=True, operation_id=request.operation_id)
     if refused:
-        ufs_path, result = refused[0]
-        if result.has_vanished and top.is_directory:
-            raise DirectoryVanished(
-                f"Failed to change the attributes of {ufs_path}: the under storage no longer has it. "
-                f'Sync the metadata of "{path}".'
-            )
-        # As in tests with 2.9.6: a mode that cannot be set, for example since the file has vanished, is UNKNOWN.
-        kind = Unknown if result.is_of_mode else AccessDenied
-        raise kind(
-            f"the under storage did not change the attributes of {ufs_path} ({str(result.error).rstrip('.')}). "
-            "Nothing after it was changed."
+        raise _refusal(path, top, *refused[0])
+
+
+def run_on_one(context: OpContext, request: SetAttributeRequest, results: UfsResults = NO_RESULTS) -> None:
+    """Do the same as `run`, at once, for a request that does not reach below its path."""
+    if context.is_done(request.operation_id):
+        return
+    found, inode = _check_target(context, request)
+    path = found.path
+    _check_inode(request, path, inode)
+    _check_pushed(context, request, path, inode, results)
+    refused: list[tuple[str, StepResult]] = []
+    _change(context, request, path, inode, results, refused, everything=True, operation_id=request.operation_id)
+    if refused:
+        raise _refusal(path, inode, *refused[0])
+
+
+def _refusal(path: str, top: Inode, ufs_path: str, result: StepResult) -> AlluxioError:
+    if result.has_vanished and top.is_directory:
+        return DirectoryVanished(
+            f"Failed to change the attributes of {ufs_path}: the under storage no longer has it. "
+            f'Sync the metadata of "{path}".'
         )
+    # As in tests with 2.9.6: a mode that cannot be set, for example since the file has vanished, is UNKNOWN.
+    kind = Unknown if result.is_of_mode else AccessDenied
+    return kind(
+        f"the under storage did not change the attributes of {ufs_path} ({str(result.error).rstrip('.')}). "
+        "Nothing after it was changed."
+    )
 
 
 # --- checks --------------------------------------------------------------------------------------------------------
@@ -209,6 +221,14 @@ def _check_below(
     if not has_rights:
         _check_permission(context, request, lookup(context.tx, path))
     _check_inode(request, path, inode)
+
+
+def _check_pushed(
+    context: ReadContext, request: SetAttributeRequest, path: str, inode: Inode, results: UfsResults
+) -> None:
+    if _is_pushed(request, inode):
+        checks.check_ufs_mode(context, path, "Setting attributes")
+        results.at(path)
 
 
 def _has_all_rights(context: ReadContext) -> bool:
@@ -264,7 +284,7 @@ def _replication(request: SetAttributeRequest, inode: Inode) -> tuple[int, int]:
 
 def _is_pushed(request: SetAttributeRequest, inode: Inode) -> bool:
     is_whole = inode.is_directory or inode.completed
-    return request.changes_permissions and inode.persistence_state == PERSISTED and is_whole
+    return inode.persistence_state == PERSISTED and is_whole and request.changes_permissions
 
 
 def _step(context: ReadContext, request: SetAttributeRequest, path: str, inode: Inode) -> SetAttributes:

@@ -10,7 +10,7 @@ from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata
-from pyalluxio.master.ops import checks, free, intents, live_writers, schedule_persist
+from pyalluxio.master.ops import checks, free, live_writers, schedule_persist
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.free import FreeRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
@@ -31,19 +31,19 @@ class AttributeCalls:
     _metadata: Metadata
 
     async def set_attribute(self, request: Any, call: Call) -> Any:
-        if request.options.HasField("writtenFileId"):
-            return await self._renew(paths.parse(request.path), request.options.writtenFileId, call)
-        if request.options.countsAsSynced:
-            return self._skip_sync(paths.parse(request.path), call)
-        wanted = self._set_attribute_request(request, call)
+        # Held here: protobuf creates an object for a nested message whenever none is alive.
+        path, options = paths.parse(request.path), request.options
+        common = options.commonOptions
+        if options.HasField("writtenFileId"):
+            return await self._renew(path, options.writtenFileId, call)
+        if options.countsAsSynced:
+            return self._skip_sync(path, call)
+        wanted = self._set_attribute_request(path, options, call)
         if self._master.is_done(wanted.operation_id):
             return messages.SetAttributePResponse()
         reaches_down = wanted.recursive or wanted.pinned is not None
-        await self._metadata.access(
-            wanted.path,
-            requests.metadata_wanted(request.options.commonOptions),
-            Descendants.ALL if reaches_down else Descendants.ONE,
-        )
+        descendants = Descendants.ALL if reaches_down else Descendants.ONE
+        await self._metadata.access(path, requests.metadata_wanted(common), descendants)
         try:
             await self._master.change(call.user, wanted)
         except DirectoryVanished:
@@ -63,16 +63,12 @@ class AttributeCalls:
         self._metadata.times.trust(path, self._master.clock.now_ms())
         return messages.SetAttributePResponse()
 
-    def _set_attribute_request(self, request: Any, call: Call) -> SetAttributeRequest:
-        options = request.options
+    def _set_attribute_request(self, path: str, options: Any, call: Call) -> SetAttributeRequest:
         common = options.commonOptions
-        intents.check_names(options.xattr)
-
         # Reads all fields that are set in one pass: requests only set a few.
         given = {field.name: value for field, value in options.ListFields()}.get
         owner, group, mode = given("owner"), given("group"), given("mode")
         strategy = given("xattrUpdateStrategy")
-        path = paths.parse(request.path)
         return SetAttributeRequest(
             path=path,
             recursive=options.recursive,
@@ -81,13 +77,13 @@ class AttributeCalls:
             mode=None if mode is None else mode_of(mode),
             owner_groups=self._master.groups.groups(owner) if owner and group else (),
             pinned=given("pinned"),
-            pinned_media=tuple(options.pinnedMedia),
+            pinned_media=tuple(given("pinnedMedia", ())),
             ttl_ms=common.ttl if common.HasField("ttl") else None,
             ttl_action=TtlAction(common.ttlAction) if common.HasField("ttlAction") else None,
             replication_min=given("replicationMin"),
             replication_max=given("replicationMax"),
             persisted=given("persisted"),
-            xattr=dict(options.xattr),
+            xattr=requests.xattr_of(options),
             xattr_strategy=XAttrStrategy.TRUNCATE if strategy is None else XAttrStrategy(strategy),
             direct_children_loaded=given("directChildrenLoaded"),
             operation_id=call_id(common, call.user, "SetAttribute", path),

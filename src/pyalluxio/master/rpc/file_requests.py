@@ -18,6 +18,7 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc.file_messages import mode_of, operation_id_of
 from pyalluxio.master.state.inode import NO_TTL
+from pyalluxio.wire.fields import dict_of
 
 
 def metadata_wanted(common: Any) -> Wanted:
@@ -32,10 +33,19 @@ def metadata_wanted(common: Any) -> Wanted:
     )
 
 
+def xattr_of(options: Any) -> dict[str, bytes]:
+    """Return the extended attributes in a request's options.
+
+    Raises:   InvalidArgument: a name is reserved.
+    """
+    xattr: dict[str, bytes] = dict_of(options.xattr)
+    intents.check_names(xattr)
+    return xattr
+
+
 def create_file_request(message: Any) -> CreateFileRequest:
     options = message.options
     common = options.commonOptions
-    intents.check_names(options.xattr)
     return CreateFileRequest(
         path=paths.parse(message.path),
         recursive=options.recursive,
@@ -43,7 +53,7 @@ def create_file_request(message: Any) -> CreateFileRequest:
         write_type=WriteType(options.writeType),
         ttl_ms=common.ttl,
         ttl_action=TtlAction(common.ttlAction),
-        xattr=dict(options.xattr),
+        xattr=xattr_of(options),
         xattr_propagation=XAttrPropagation(options.xattrPropStrat),
         checks_s3_bucket=options.checkS3BucketPath,
         operation_id=operation_id_of(common),
@@ -58,7 +68,6 @@ def create_file_request(message: Any) -> CreateFileRequest:
 def create_directory_request(message: Any) -> CreateDirectoryRequest:
     options = message.options
     common = options.commonOptions
-    intents.check_names(options.xattr)
     return CreateDirectoryRequest(
         path=paths.parse(message.path),
         recursive=options.recursive,
@@ -66,7 +75,7 @@ def create_directory_request(message: Any) -> CreateDirectoryRequest:
         write_type=WriteType(options.writeType),
         ttl_ms=common.ttl,
         ttl_action=TtlAction(common.ttlAction),
-        xattr=dict(options.xattr),
+        xattr=xattr_of(options),
         xattr_propagation=XAttrPropagation(options.xattrPropStrat),
         checks_s3_bucket=options.checkS3BucketPath,
         operation_id=operation_id_of(common),

@@ -40,6 +40,7 @@ SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
 # A path may appear and disappear between the check and the creation of a file there; after this many attempts the call
 # fails.
 CREATIONS_MAX = 5
+_COMPLETE_FILE = Operation(complete_file.plan, complete_file.run)
 
 
 class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCalls, SyncCalls):
@@ -165,8 +166,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)
-        operation = Operation(complete_file.plan, complete_file.run)
-        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
+        await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
         return messages.CompleteFilePResponse()

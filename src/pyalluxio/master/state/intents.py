@@ -33,9 +33,17 @@ def key_of(number: int) -> str:
     return f"{PREFIX}{number:016x}"
 
 
+def has_own(xattr: dict[str, bytes]) -> bool:
+    """Return whether there is an internal attribute."""
+    for key in xattr:  # noqa: SIM110 - three times as fast as `any`, for every change and every status
+        if key.startswith(OWN_PREFIXES):
+            return True
+    return False
+
+
 def visible(xattr: dict[str, bytes] | None) -> dict[str, bytes] | None:
     """Return the attributes without the internal ones, as clients may see and set them. None means empty."""
-    if not xattr or not any(key.startswith(OWN_PREFIXES) for key in xattr):
+    if not xattr or not has_own(xattr):
         return xattr
     return {key: value for key, value in xattr.items() if not key.startswith(OWN_PREFIXES)} or None
 
