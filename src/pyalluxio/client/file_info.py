@@ -7,6 +7,7 @@ module imports no generated code.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -164,11 +165,11 @@ def worker_address(message: Any) -> WorkerAddress:
 
 def block_info(message: Any, offset: int = 0, ufs_locations: tuple[str, ...] = ()) -> BlockInfo:
     """Read a BlockInfo."""
-    locations = tuple(
+    locations = [
         BlockLocation(found.workerId, worker_address(found.workerAddress), found.tierAlias, found.mediumType)
-        for found in message.locations
-    )
-    return BlockInfo(message.blockId, message.length, offset, locations, ufs_locations)
+        for found in message.locations[:]
+    ]
+    return BlockInfo(message.blockId, message.length, offset, tuple(locations), ufs_locations)
 
 
 def worker_info(message: Any) -> WorkerInfo:
@@ -205,48 +206,51 @@ _TTL_ACTIONS = ("DELETE", "FREE", "DELETE_ALLUXIO")
 def file_info(message: Any) -> FileInfo:
     """Read a FileInfo; a file without block infos of its own keeps an empty tuple."""
     block_size = message.blockSizeBytes
-    blocks = tuple(
+    # Slices copy a repeated field at once; iterating it ends with an exception.
+    blocks = [
         block_info(
             found.blockInfo,
             found.offset if found.HasField("offset") else sequence_number(found.blockInfo.blockId) * block_size,
-            tuple(found.ufsStringLocations),
+            tuple(found.ufsStringLocations[:]),
         )
-        for found in message.fileBlockInfos
-    )
+        for found in message.fileBlockInfos[:]
+    ]
+    xattr = message.xattr
+    # In the order of the fields: a listing has thousands, and keywords double the time.
     return FileInfo(
-        file_id=message.fileId,
-        name=message.name,
-        path=message.path,
-        is_directory=message.folder,
-        length=message.length,
-        mode=message.mode & 0o777,
-        owner=message.owner,
-        group=message.group,
-        is_completed=message.completed,
-        persistence_state=message.persistenceState,
-        is_persisted=message.persisted,
-        is_pinned=message.pinned,
-        pinned_media=tuple(message.mediumType),
-        is_cacheable=message.cacheable,
-        is_mount_point=message.mountPoint,
-        mount_id=message.mountId,
-        ufs_path=message.ufsPath,
-        ufs_fingerprint=message.ufsFingerprint,
-        block_size_bytes=block_size,
-        block_ids=tuple(message.blockIds),
-        blocks=blocks,
-        creation_time_ms=message.creationTimeMs,
-        last_modification_time_ms=message.lastModificationTimeMs,
-        last_access_time_ms=message.lastAccessTimeMs,
-        ttl_ms=message.ttl,
-        ttl_action=_TTL_ACTIONS[message.ttlAction],
-        replication_min=message.replicationMin,
-        replication_max=message.replicationMax,
-        in_alluxio_percentage=message.inAlluxioPercentage,
-        in_memory_percentage=message.inMemoryPercentage,
-        acl=acl_entries(message.acl) if message.HasField("acl") else (),
-        default_acl=acl_entries(message.defaultAcl) if message.HasField("defaultAcl") else (),
-        xattr=dict(message.xattr),
+        message.fileId,
+        message.name,
+        message.path,
+        message.folder,
+        message.length,
+        message.mode & 0o777,
+        message.owner,
+        message.group,
+        message.completed,
+        message.persistenceState,
+        message.persisted,
+        message.pinned,
+        tuple(message.mediumType[:]),
+        message.cacheable,
+        message.mountPoint,
+        message.mountId,
+        message.ufsPath,
+        message.ufsFingerprint,
+        block_size,
+        tuple(message.blockIds[:]),
+        tuple(blocks),
+        message.creationTimeMs,
+        message.lastModificationTimeMs,
+        message.lastAccessTimeMs,
+        message.ttl,
+        _TTL_ACTIONS[message.ttlAction],
+        message.replicationMin,
+        message.replicationMax,
+        message.inAlluxioPercentage,
+        message.inMemoryPercentage,
+        acl_entries(message.acl) if message.HasField("acl") else (),
+        acl_entries(message.defaultAcl) if message.HasField("defaultAcl") else (),
+        {name: xattr[name] for name in xattr},
     )
 
 
@@ -267,7 +271,10 @@ def acl_entries(message: Any) -> tuple[AclEntry, ...]:
     """
     if message.isDefault and message.isDefaultEmpty:
         return ()
-    is_default, mode = message.isDefault, message.mode
+    is_default = message.isDefault
+    base = _base_entries(message.mode, is_default)
+    if not message.entries:
+        return base
     named: dict[str, list[AclEntry]] = {"user": [], "group": [], "mask": []}
     for found in message.entries:
         kind = _KINDS[found.type]
@@ -275,11 +282,13 @@ def acl_entries(message: Any) -> tuple[AclEntry, ...]:
         name = found.subject if found.type in (1, 3) else ""
         if name or kind == "mask":
             named[kind].append(AclEntry(kind, name, bits, is_default))
+    return (*base, *named["user"], *named["group"], *named["mask"])
+
+
+@lru_cache(maxsize=1024)
+def _base_entries(mode: int, is_default: bool) -> tuple[AclEntry, ...]:
     return (
         AclEntry("user", "", mode_bits(mode >> 6 & 7), is_default),
         AclEntry("group", "", mode_bits(mode >> 3 & 7), is_default),
         AclEntry("other", "", mode_bits(mode & 7), is_default),
-        *named["user"],
-        *named["group"],
-        *named["mask"],
     )

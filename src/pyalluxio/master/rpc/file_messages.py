@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Any
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId
+from pyalluxio.journal.entries import PERSISTED, AclEntry, AclEntryType, OperationId
 from pyalluxio.master.ops.file_info import BlockStatus, FileInfo
 from pyalluxio.master.state.acl import ALL, EXECUTE, READ, WRITE, Acl
 from pyalluxio.wire.gen import common_pb2, file_system_master_pb2
@@ -30,65 +31,82 @@ _ENTRY_TYPES = {
 
 def file_info_message(info: FileInfo) -> Any:
     """Return the `FileInfo` message of a status."""
-    acl = info.acl
-    message = file_system_master_pb2.FileInfo(
-        fileId=info.file_id,
-        name=info.name,
-        path=info.path,
-        ufsPath=info.ufs_path,
-        length=info.length,
-        blockSizeBytes=info.block_size_bytes,
-        creationTimeMs=info.creation_time_ms,
-        completed=info.completed,
-        folder=info.is_directory,
-        pinned=info.pinned,
-        cacheable=info.cacheable,
-        persisted=info.persisted,
-        blockIds=info.block_ids,
-        lastModificationTimeMs=info.last_modified_ms,
-        ttl=info.ttl_ms,
-        owner=acl.owner,
-        group=acl.group,
-        mode=acl.mode,
-        persistenceState=info.persistence_state,
-        mountPoint=info.mount_point,
-        fileBlockInfos=[file_block_message(block) for block in info.blocks],
-        ttlAction=int(info.ttl_action),  # type: ignore[arg-type]
-        mountId=info.mount_id,
-        inAlluxioPercentage=info.in_alluxio_percentage,
-        inMemoryPercentage=info.in_memory_percentage,
-        ufsFingerprint=info.ufs_fingerprint,
-        replicationMax=info.replication_max,
-        replicationMin=info.replication_min,
-        lastAccessTimeMs=info.last_accessed_ms,
-        mediumType=info.medium_types,
+    # Parsing the fields that many files share is several times as fast as setting them.
+    shared = _shared_fields(
+        info.acl,
+        info.default_acl,
+        info.persistence_state,
+        info.medium_types,
+        (info.is_directory, info.completed, info.pinned, info.cacheable, info.mount_point),
+        (info.block_size_bytes, info.mount_id, info.ttl_ms, info.ttl_action),
+        (info.replication_min, info.replication_max),
     )
-    if acl.owner or acl.group or acl.mode or acl.is_extended:
-        message.acl.CopyFrom(acl_message(acl, is_default=False))
-    if info.default_acl is not None:
-        message.defaultAcl.CopyFrom(acl_message(info.default_acl, is_default=True))
+    message = file_system_master_pb2.FileInfo.FromString(shared)
+    message.fileId = info.file_id
+    message.name = info.name
+    message.path = info.path
+    message.ufsPath = info.ufs_path
+    message.length = info.length
+    message.creationTimeMs = info.creation_time_ms
+    message.lastModificationTimeMs = info.last_modified_ms
+    message.lastAccessTimeMs = info.last_accessed_ms
+    message.inAlluxioPercentage = info.in_alluxio_percentage
+    message.inMemoryPercentage = info.in_memory_percentage
+    message.ufsFingerprint = info.ufs_fingerprint
+    if info.block_ids:
+        message.blockIds.extend(info.block_ids)
+    for block in info.blocks:
+        _fill_block(message.fileBlockInfos.add(), block)
     if info.xattr:
-        message.xattr.update(info.xattr)
+        xattr = message.xattr
+        for name, value in info.xattr.items():
+            xattr[name] = value
     return message
 
 
-def file_block_message(block: BlockStatus) -> Any:
-    """Return the `FileBlockInfo` message of one block; locations contain the workers' own address messages."""
-    locations = [
-        common_pb2.BlockLocation(
+@lru_cache(maxsize=4096)
+def _shared_fields(
+    acl: Acl,
+    default_acl: Acl | None,
+    persistence_state: str,
+    medium_types: tuple[str, ...],
+    flags: tuple[bool, bool, bool, bool, bool],
+    numbers: tuple[int, int, int, int],
+    replication: tuple[int, int],
+) -> bytes:
+    message = file_system_master_pb2.FileInfo(
+        owner=acl.owner,
+        group=acl.group,
+        mode=acl.mode,
+        persistenceState=persistence_state,
+        persisted=persistence_state == PERSISTED,
+        mediumType=medium_types,
+    )
+    message.folder, message.completed, message.pinned, message.cacheable, message.mountPoint = flags
+    message.blockSizeBytes, message.mountId, message.ttl, message.ttlAction = numbers  # type: ignore[assignment]
+    message.replicationMin, message.replicationMax = replication
+    if acl.owner or acl.group or acl.mode or acl.is_extended:
+        message.acl.CopyFrom(acl_message(acl, is_default=False))
+    if default_acl is not None:
+        message.defaultAcl.CopyFrom(acl_message(default_acl, is_default=True))
+    return message.SerializeToString()
+
+
+def _fill_block(message: Any, block: BlockStatus) -> None:
+    """Fill the `FileBlockInfo` message of one block; locations contain the workers' own address messages."""
+    message.offset = block.offset
+    block_info = message.blockInfo
+    block_info.blockId, block_info.length = block.block_id, block.length_bytes
+    for location in block.locations:
+        block_info.locations.add(
             workerId=location.worker_id,
-            workerAddress=location.address,  # type: ignore[arg-type]
+            workerAddress=location.address,
             tierAlias=location.tier_alias,
             mediumType=location.medium_type,
         )
-        for location in block.locations
-    ]
-    return file_system_master_pb2.FileBlockInfo(
-        blockInfo=common_pb2.BlockInfo(blockId=block.block_id, length=block.length_bytes, locations=locations),
-        offset=block.offset,
-        ufsLocations=[common_pb2.WorkerNetAddress(host=block.ufs_host)] if block.ufs_host else (),
-        ufsStringLocations=[block.ufs_host] if block.ufs_host else (),
-    )
+    if block.ufs_host:
+        message.ufsLocations.add(host=block.ufs_host)
+        message.ufsStringLocations.append(block.ufs_host)
 
 
 def acl_message(acl: Acl, *, is_default: bool) -> Any:

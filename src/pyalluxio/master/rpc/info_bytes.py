@@ -6,6 +6,7 @@ from. These are never changed in place, so comparing their identity is sufficien
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -15,7 +16,8 @@ from pyalluxio.master.rpc.file_messages import file_info_message
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.wire.frames import varint
 
-CAPACITY = 50_000
+# A status is only valid while the store keeps its inode decoded, which it does for as many.
+CAPACITY = 15_000
 # Statuses of longer files are not cached: comparing their locations would take as long.
 BLOCKS_MAX = 16
 _ONE_MESSAGE = b"\n"  # field 1, length-delimited: `fileInfo` and `fileInfos` both
@@ -27,7 +29,8 @@ class InfoBytes:
     def __init__(self, places: Callable[[int], Sequence[object]], capacity: int = CAPACITY) -> None:
         self._places = places
         self._capacity = capacity
-        self._kept: dict[int, tuple[Inode, str, object, bool, Any, bytes]] = {}
+        # Ordered: a plain dict finds its first key only after skipping all deleted ones.
+        self._kept: OrderedDict[int, tuple[Inode, str, object, bool, Any, bytes]] = OrderedDict()
 
     def make(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
         """Return the status of an inode as one field of a response.
@@ -37,7 +40,7 @@ class InfoBytes:
         places: Any = None
         if inode.block_ids:
             if context.safe_mode or len(inode.block_ids) > BLOCKS_MAX:
-                return _field(context, inode, path, exclude_mount_info)
+                return uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
             places = [self._places(block_id) for block_id in inode.block_ids]
         mounts = context.mounts
         kept = self._kept.get(inode.id)
@@ -50,14 +53,15 @@ class InfoBytes:
             and kept[4] == places
         ):
             return kept[5]
-        data = _field(context, inode, path, exclude_mount_info)
+        data = uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
         if len(self._kept) >= self._capacity and inode.id not in self._kept:
-            del self._kept[next(iter(self._kept))]
+            self._kept.popitem(last=False)
         self._kept[inode.id] = (inode, path, mounts, exclude_mount_info, places, data)
         return data
 
 
-def _field(context: ReadContext, inode: Inode, path: str, exclude_mount_info: bool) -> bytes:
+def uncached(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
+    """Return the same as `InfoBytes.make`, without keeping it."""
     info = file_info(context, inode, path, exclude_mount_info=exclude_mount_info)
     data: bytes = file_info_message(info).SerializeToString()
     return _ONE_MESSAGE + varint(len(data)) + data

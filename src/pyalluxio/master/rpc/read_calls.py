@@ -20,6 +20,7 @@ from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, get_status, list_status
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.rpc import file_requests as requests
+from pyalluxio.master.rpc import info_bytes
 from pyalluxio.master.rpc.file_messages import bits_of, file_info_message
 from pyalluxio.master.rpc.info_bytes import InfoBytes
 from pyalluxio.master.state.inode import Inode
@@ -155,12 +156,15 @@ class ReadCalls:
             return
         cursor: list_status.Cursor | None = None
         message = ListingMessage(self._master.settings.listing_infos)
+        make: MakeInfo = self._infos.make
         while True:
-            with self._master.view(call.user, self._infos.make) as context:
+            with self._master.view(call.user, make) as context:
                 page = list_status.page(context, wanted, cursor)
                 listed = lookup(context.tx, wanted.path).inode if cursor is None else None
                 if listed is not None and listed.is_directory:
                     self._master.access_times.note(listed.id, listed.last_accessed_ms, context.now_ms)
+                    if listed.child_count > info_bytes.CAPACITY:  # each would be evicted before its next use
+                        make = info_bytes.uncached
             for info in page.infos:
                 full = message.add(info)
                 if full:
