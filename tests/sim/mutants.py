@@ -14,7 +14,7 @@ from typing import Any
 from unittest.mock import patch
 
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.ids import Index
+from pyalluxio.ids import Index, Term
 from pyalluxio.journal.driver import Driver
 from pyalluxio.journal.transport.direct import links
 from pyalluxio.journal.transport.direct.links import Link, Links
@@ -362,8 +362,17 @@ def link_keeps_torn_frame() -> Iterator[None]:
 
 @mutant
 def link_carries_reply_from_before_reconnect() -> Iterator[None]:
-    """A reply takes the newest connection of its receiver, whichever one has asked."""
-    with _patched((Links, "_asker_of", lambda self, reply: not reply.is_heartbeat and self.incoming.get(reply.to))):
+    """A new connection takes over the unanswered appends of the one before; a first connection behaves correctly."""
+    opened = Links.opened
+    unanswered: dict[tuple[Links, str], dict[int, Term]] = {}
+
+    def with_old_requests(self: Links, peer: Any, now_s: float, *, is_outgoing: bool) -> Link:
+        link = opened(self, peer, now_s, is_outgoing=is_outgoing)
+        if not is_outgoing:
+            link.unanswered = unanswered.setdefault((self, peer), link.unanswered)
+        return link
+
+    with _patched((Links, "opened", with_old_requests)):
         yield
 
 
