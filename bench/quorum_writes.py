@@ -12,7 +12,8 @@ calls to the leader, each with the same body, made by h2load over one connection
 
 h2load counts any answer as a success, since gRPC sends errors in trailers. But errors have no body, so the number of
 body bytes shows whether every write succeeded. CPU is the time of all three processes of a side per write, and the
-leader's part of it, for its event loop and its other threads. Run it on an otherwise idle machine.
+leader's part of it, for its event loop and its other threads. The last column is the most memory that the leader
+has used since its start; the goal is less than 120 MB. Run it on an otherwise idle machine.
 """
 
 from __future__ import annotations
@@ -66,6 +67,7 @@ class Row:
     cpu_us      of all members
     leader_us   of the leader
     loop_us     of the leader's main thread: the event loop of ours, nothing in particular of etcd
+    leader_mb   the leader's largest resident size so far, with the mapped pages of its libraries and its state
     """
 
     rate: float
@@ -74,6 +76,7 @@ class Row:
     cpu_us: float
     leader_us: float
     loop_us: float
+    leader_mb: float
 
 
 class Side(ABC):
@@ -256,6 +259,11 @@ def thread_cpu_us(pid: int, thread: int) -> float:
     return int(Path(f"/proc/{pid}/task/{thread}/schedstat").read_text().split()[0]) / 1000
 
 
+def peak_mb(pid: int) -> float:
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+    return int(status["VmHWM"].split()[0]) * 1024 / 1e6
+
+
 def measure(side: Side, in_flight: int, requests: int) -> Row:
     """Let h2load make `requests` writes and return its results and those of the members."""
     url, headers = side.target()
@@ -270,7 +278,8 @@ def measure(side: Side, in_flight: int, requests: int) -> Row:
     bodies = re.search(r"\((\d+)\) data$", text, re.MULTILINE)
     if finished is None or times is None or bodies is None or int(bodies[1]) < requests * FRAME_BYTES:
         raise SystemExit(f"{side.name} did not make all of {requests} writes:\n{text}")
-    return Row(float(finished[1]), milliseconds(times[3]), milliseconds(times[2]), total, leader, loop)
+    mean_ms, max_ms = milliseconds(times[3]), milliseconds(times[2])
+    return Row(float(finished[1]), mean_ms, max_ms, total, leader, loop, peak_mb(side.leader_pid))
 
 
 def milliseconds(text: str) -> float:
@@ -310,16 +319,14 @@ def main() -> None:
                         rows.setdefault((kind.name, in_flight), []).append(measure(side, in_flight, requests))
                 finally:
                     side.stop()
-    print(
-        "| writes by h2load, 3 members | in flight | writes/s | mean ms | max ms | CPU us/write | leader | its loop |"
-    )
-    print("| --- | --- | --- | --- | --- | --- | --- | --- |")
+    print("| 3 members | in flight | writes/s | mean ms | max ms | CPU us/write | leader | its loop | its MB |")
+    print("| --- | --- | --- | --- | --- | --- | --- | --- | --- |")
     for (name, in_flight), found in rows.items():
-        rate, mean, worst, cpu, leader, loop = (
+        rate, mean, worst, cpu, leader, loop, memory = (
             statistics.median(getattr(row, field.name) for row in found) for field in fields(Row)
         )
-        numbers = f"{rate:,.0f} | {mean:.1f} | {worst:.0f} | {cpu:,.0f} | {leader:,.0f} | {loop:,.0f}"
-        print(f"| {name} | {in_flight} | {numbers} |")
+        numbers = f"{rate:,.0f} | {mean:.2f} | {worst:.0f} | {cpu:,.0f} | {leader:,.0f} | {loop:,.0f}"
+        print(f"| {name} | {in_flight} | {numbers} | {memory:.0f} |")
 
 
 if __name__ == "__main__":
