@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import socket
+import sys
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -213,6 +215,67 @@ async def test_calls_end_after_the_authentication(
     channel._sasl.cancel()
     with pytest.raises(Unavailable, match="does not answer"):
         await call
+
+
+async def test_an_idle_link_is_closed(
+    open_channel: Callable[..., Channel], server: Server, files: Files, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """But not under a call that takes long."""
+    monkeypatch.setattr(direct_link, "IDLE_S", 3600)
+    channel = await linked(open_channel())
+    call = await hanging(channel, files)
+    connection = channel._link._connection  # type: ignore[union-attr]
+    monkeypatch.setattr(direct_link, "IDLE_S", 0.01)
+    connection._check_idle(connection._number)
+    assert connection.is_open
+    call.cancel()
+    await until(lambda: not links_of(server))
+
+
+async def test_the_link_of_a_dropped_channel_is_closed(server: Server) -> None:
+    """A program that makes a file system for each task, and closes none, would take all links of a server."""
+    await use_often(Channel(f"127.0.0.1:{server.port}"))
+    await until(lambda: gc.collect() >= 0 and not links_of(server))
+
+
+async def test_the_server_sees_that_the_channel_is_in_use(open_channel: Callable[..., Channel], server: Server) -> None:
+    """After three days of direct calls it forgot the channel, and refused the next stream."""
+    channel = open_channel()
+    await use_often(channel)
+    server._gate.collect_used()
+    channel._link._grpc_at_s -= direct_link.GRPC_CALL_EVERY_S  # type: ignore[union-attr]
+    for used in ({channel.channel_id}, set()):
+        await channel.unary(GET_STATUS, status_request("/a"), 30)
+        assert server._gate.collect_used() == used
+
+
+PROGRAM = """
+import asyncio, os, signal, sys, time
+from pyalluxio.client.session import Session
+from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.methods import method
+
+async def use():
+    global channel
+    channel = Channel("localhost:{port}")
+    for _ in range(100):
+        await channel.unary(method("{service}", "Exists"), b"", 30)
+        await asyncio.sleep(0.001)
+"""
+ENDINGS = {
+    "without closing": ("asyncio.run(use())", True),
+    "in a forked child": ("Session().run(use())\nsys.exit(os.fork() and os.wait()[1] and 'the child failed')", True),
+    "by SIGPIPE, if a server died": ("signal.signal(signal.SIGPIPE, signal.SIG_DFL)\nasyncio.run(use())", False),
+}
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+async def test_a_link_does_not_change_how_a_program_ends(server: Server, times: CallTimes, ending: str) -> None:
+    last_lines, has_link = ENDINGS[ending]
+    text = PROGRAM.format(port=server.port, service=FILE_SERVICE) + last_lines
+    program = await asyncio.create_subprocess_exec(sys.executable, "-c", text, stderr=asyncio.subprocess.PIPE)
+    _, errors = await asyncio.wait_for(program.communicate(), 120)
+    assert (program.returncode, b"Traceback" in errors, times.direct_count > 0) == (0, False, has_link), errors
 
 
 # --- without a link ---------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
+import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -167,7 +168,10 @@ class Channel:
         first.directSecret = offer.secret
         limits = LinkLimits(options.inbound_message_bytes_max, options.keepalive_time_ms, options.keepalive_timeout_ms)
         link = self._link = DirectLink(self.address, offer, first.SerializeToString(), limits)
-        self._sasl.add_done_callback(lambda _: link.end())
+        # Also when a program drops its file system without closing it.
+        end = weakref.finalize(self, link.end_soon)
+        end.atexit = False
+        self._sasl.add_done_callback(lambda _: end())
 
     async def _ended(self, stream: Any) -> AlluxioError:
         code, text = await stream.code(), await stream.details()

@@ -5,6 +5,7 @@ Rule 1: no call waits for a link. It is opened in the background once a channel 
 Rule 2: a call is sent one way only. If the link breaks, its calls fail as on a broken gRPC connection, and the caller
         decides whether to repeat them.
 Rule 3: a link ends with the authentication of its channel, so gRPC's keepalive also detects a server that hangs.
+Rule 4: a link is closed while it is not used, since a server has a limited number of them.
 """
 
 from __future__ import annotations
@@ -12,6 +13,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import os
+import signal
+import socket
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
@@ -27,6 +31,9 @@ log = logging.getLogger(__name__)
 CALLS_BEFORE_LINK = 8
 OPEN_TIMEOUT_S = 3.0
 OPEN_AGAIN_AFTER_S = 60.0
+IDLE_S = 120.0
+# A server forgets a channel that gRPC has not used for days.
+GRPC_CALL_EVERY_S = 3600.0
 # Further calls use gRPC.
 CALLS_MAX = 256
 # Longer than a stopping server gives its calls.
@@ -52,6 +59,8 @@ class DirectLink:
         self._loop = asyncio.get_running_loop()
         self._calls_until_open = CALLS_BEFORE_LINK
         self._open_at_s = 0.0
+        self._grpc_at_s = self._loop.time() + GRPC_CALL_EVERY_S
+        self._process_id = os.getpid()
         self._opening: asyncio.Task[None] | None = None
         self._connection: Connection | None = None
         self._is_ended = False
@@ -59,13 +68,17 @@ class DirectLink:
 
     def connection_for(self, request_bytes: int) -> Connection | None:
         """Return the connection for a call; None if the call has to use gRPC."""
-        connection = self._connection
-        if self._is_ended:
+        connection, now_s = self._connection, self._loop.time()
+        # gRPC suppresses SIGPIPE for its own sockets; an event loop cannot, and the program would end with its server.
+        if self._is_ended or signal.getsignal(signal.SIGPIPE) is signal.SIG_DFL:
+            return None
+        if now_s >= self._grpc_at_s:
+            self._grpc_at_s = now_s + GRPC_CALL_EVERY_S
             return None
         if connection is not None and connection.is_open:
             return connection if connection.has_room and request_bytes <= call_frames.REQUEST_BYTES_MAX else None
         self._calls_until_open -= 1
-        if self._calls_until_open <= 0 and self._opening is None and self._loop.time() >= self._open_at_s:
+        if self._calls_until_open <= 0 and self._opening is None and now_s >= self._open_at_s:
             self._opening = self._loop.create_task(self._open(), name="direct-link")
         return None
 
@@ -74,7 +87,7 @@ class DirectLink:
         connection = Connection(self._address, self._limits)
         try:
             async with asyncio.timeout(OPEN_TIMEOUT_S):
-                await self._loop.create_connection(lambda: connection, host, port)
+                await self._connect(connection, host, port)
                 await connection.greet(self._greeting)
             self._connection, self._has_failed = connection, False
         except (OSError, AlluxioError) as error:
@@ -89,15 +102,33 @@ class DirectLink:
             if self._connection is not connection:
                 connection.close(Unavailable("The link was not opened."))
 
+    async def _connect(self, connection: Connection, host: str, port: int) -> None:
+        # Not by the loop: uvloop would start threads whose absence crashes a forked child when it exits.
+        *others, last = await asyncio.to_thread(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+        for *_, address in others:
+            with contextlib.suppress(OSError):
+                await self._loop.create_connection(lambda: connection, str(address[0]), port)
+                return
+        await self._loop.create_connection(lambda: connection, str(last[-1][0]), port)
+
+    def end_soon(self) -> None:
+        """Like `end`, for finalizers: they run on any thread, in forked children, and after the loop was closed."""
+        self._is_ended = True
+        if self._process_id == os.getpid():
+            with contextlib.suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self.end)
+
     def end(self, error: AlluxioError | None = None) -> None:
         """Take no further calls. Those in progress fail with `error`; without one they get some time to end."""
         self._is_ended = True
+        if self._loop.is_closed():
+            return
         if self._opening is not None:
             self._opening.cancel()
         if self._connection is not None and error is not None:
             self._connection.close(error)
         elif self._connection is not None:
-            self._connection.close_when_idle()
+            self._connection.close_after_calls()
 
 
 class Connection(asyncio.Protocol):
@@ -113,6 +144,7 @@ class Connection(asyncio.Protocol):
         self._number = 0
         self._is_full = False
         self._closing: asyncio.TimerHandle | None = None
+        self._idle_check: asyncio.TimerHandle | None = None
 
     @property
     def has_room(self) -> bool:
@@ -141,16 +173,26 @@ class Connection(asyncio.Protocol):
         finally:
             if timer is not None:
                 timer.cancel()
-            if self._waiting.pop(number, None) is not None and not self._loop.is_closed():
-                self._socket.send(frame(number, call_frames.CANCEL), more_may_follow=False)
-            if self._closing is not None and not self._waiting:
-                self.close(self._broken("the connection was closed"))
+            if not self._loop.is_closed():
+                self._end_call(number)
+
+    def _end_call(self, number: int) -> None:
+        if self._waiting.pop(number, None) is not None:
+            self._socket.send(frame(number, call_frames.CANCEL), more_may_follow=False)
+        if self._closing is not None and not self._waiting:
+            self.close(self._broken("the connection was closed"))
 
     def _expire(self, reply: asyncio.Future[bytes], rpc: Method, timeout_s: float) -> None:
         if not reply.done():
             reply.set_exception(DeadlineExceeded(f"{self._address} did not answer {rpc.name} within {timeout_s:g} s."))
 
-    def close_when_idle(self) -> None:
+    def _check_idle(self, number_before: int | None) -> None:
+        if self._number == number_before and not self._waiting:
+            self.close(self._broken("the connection was closed"))
+        else:
+            self._idle_check = self._loop.call_later(IDLE_S, self._check_idle, self._number)
+
+    def close_after_calls(self) -> None:
         """Close after the last call, at the latest after `LAST_CALLS_S`."""
         error = self._broken("it does not answer")
         if not self._waiting:
@@ -160,8 +202,8 @@ class Connection(asyncio.Protocol):
 
     def close(self, error: AlluxioError) -> None:
         """Disconnect; calls in progress fail with `error`."""
-        if self._closing is not None:
-            self._closing.cancel()
+        for timer in filter(None, (self._closing, self._idle_check)):
+            timer.cancel()
         waiting, self._waiting = self._waiting, {}
         for reply in waiting.values():
             if not reply.done():
@@ -182,6 +224,7 @@ class Connection(asyncio.Protocol):
     def connection_made(self, transport: Any) -> None:
         self._socket = FrameSocket(transport, self._limits.keepalive_time_ms, self._limits.keepalive_timeout_ms)
         self.is_open = True
+        self._check_idle(None)
 
     def connection_lost(self, error: Exception | None) -> None:
         self.is_open = False
