@@ -11,6 +11,7 @@ import os
 import re
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -184,20 +185,21 @@ async def read_many(
 ) -> AsyncGenerator[list[bytes], None]:
     """Yield the content of each file, small ones that are ready together; see `AsyncFileSystem.read_many`."""
     reading: deque[asyncio.Task[bytes]] = deque()
+    waiting = iter(files)
 
-    async def next_page() -> list[bytes]:
-        page = [await reading.popleft()]
-        while reading and len(page[-1]) <= PAGED_BYTES_MAX and _has_succeeded(reading[0]):
-            page.append(reading.popleft().result())
-        return page
+    def read_ahead(count_max: int) -> None:
+        for file in islice(waiting, max(0, count_max - len(reading))):
+            reading.append(asyncio.ensure_future(fs.read_bytes(file, read_type=read_type)))
 
     try:
-        for file in files:
-            reading.append(asyncio.ensure_future(fs.read_bytes(file, read_type=read_type)))
-            if len(reading) >= parallel:
-                yield await next_page()
+        read_ahead(max(1, parallel))
         while reading:
-            yield await next_page()
+            page = [await reading.popleft()]
+            while reading and len(page[-1]) <= PAGED_BYTES_MAX and _has_succeeded(reading[0]):
+                page.append(reading.popleft().result())
+            read_ahead(parallel - 1)
+            yield page
+            read_ahead(max(1, parallel))
     finally:
         for task in reading:
             task.cancel()
