@@ -1,10 +1,10 @@
 """How long small calls of the Python client take on three masters, beside the least that a replicated write can take.
 
-    python bench/small_calls.py [--calls 500] [--files 10000] [-D NAME=VALUE]
+    python bench/small_calls.py [--calls 500] [--files 10000] [--large-mb 4096] [-D NAME=VALUE]
 
 The yardstick appends 200 bytes to three files in three processes, over plain sockets, and waits for its own disk and
 one other. Medians; run it on an otherwise idle machine. The worker's tier is in memory. `-D` sets a property of the
-masters.
+masters. A client without short circuit stands for one on another host.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import multiprocessing
 import os
+import random
 import select
 import socket
 import statistics
@@ -76,9 +77,9 @@ def yardstick_ms(folder: Path, count: int) -> float:
                 peer.close()
 
 
-def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int) -> list[str]:
+def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int, large_mb: int) -> list[str]:
     rows = [f"| yardstick | {yardstick:.2f} ms | 1 |"]
-    with cluster.file_system() as fs:
+    with cluster.file_system() as fs, cluster.file_system(user_short_circuit_enabled="false") as far:
 
         def row(name: str, call: Callable[[int], object]) -> None:
             took_ms = median_ms(call, calls)
@@ -97,10 +98,18 @@ def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int) -> 
         row("write 4 kB", lambda number: fs.write_bytes(f"/few/{number}", CONTENT))
         until_persisted()
         row("read 4 kB", lambda number: fs.read_bytes(f"/few/{number}"))
+        row("read 4 kB, no short circuit", lambda number: far.read_bytes(f"/few/{number}"))
         files = {f"/many/{number}": CONTENT for number in range(file_count)}
         once(f"write_many, {file_count:,} files", lambda: fs.write_many(files))
         once("then, until all are persisted", until_persisted)
         once(f"read_many, {file_count:,} files", lambda: list(fs.read_many(files)))
+        with fs.open("/large", "wb", write_type="MUST_CACHE") as large:
+            for _ in range(large_mb):
+                large.write(CONTENT * 256)
+        offsets = random.Random(0).choices(range(large_mb << 20), k=calls)
+        with fs.open_file("/large") as here, far.open_file("/large") as there:
+            row(f"pread 4 kB of {large_mb:,} MB", lambda number: here.pread(offsets[number], 4096))
+            row("the same, no short circuit", lambda number: there.pread(offsets[number], 4096))
     return rows
 
 
@@ -108,6 +117,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--calls", type=int, default=500)
     parser.add_argument("--files", type=int, default=10_000)
+    parser.add_argument("--large-mb", type=int, default=4096)
     parser.add_argument("-D", action="append", default=[], dest="properties")
     arguments = parser.parse_args()
     properties = dict(each.split("=", 1) for each in arguments.properties)
@@ -115,9 +125,9 @@ def main() -> None:
         yardstick = yardstick_ms(Path(home), 4 * arguments.calls)
         with redirect_stdout(StringIO()), quorum.running(Path(home), properties=properties) as masters:
             cluster = Cluster(Path(memory), masters.client, masters.masters[0])
-            worker = cluster.add_worker()
+            worker = cluster.add_worker({"alluxio.worker.ramdisk.size": f"{arguments.large_mb + 1024}MB"})
             try:
-                rows = measure(cluster, yardstick, arguments.calls, arguments.files)
+                rows = measure(cluster, yardstick, arguments.calls, arguments.files, arguments.large_mb)
             finally:
                 worker.stop()
     print("\n".join(["| call | time | in yardsticks |", "| --- | --- | --- |", *rows]))
