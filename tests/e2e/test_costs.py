@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import re
 import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +18,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.client.block_reader import RemoteBlockReader
+from pyalluxio.client.file_reader import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK, Connection
@@ -60,6 +63,22 @@ def metric(served: Cluster, name: str, absent: float | None = None) -> float:
     return float(found[0]) if found or absent is None else absent
 
 
+@pytest.fixture
+def sent(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
+    """The calls of this process by their names; those that are not direct calls begin with `gRPC:`."""
+    sent: Counter[str] = Counter()
+    stub, direct = Channel._stub, Connection.call
+    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([f"gRPC:{rpc.name}"]) or stub(self, rpc))
+    monkeypatch.setattr(
+        Connection, "call", lambda self, rpc, *more: sent.update([rpc.name]) or direct(self, rpc, *more)
+    )
+    return sent
+
+
+def per_call(sent: Counter[str]) -> Counter[str]:
+    return +Counter({name: round(count / CALLS) for name, count in sent.items()})
+
+
 def test_masters_use_direct_links(served: Cluster) -> None:
     """Without them everything still works, so no other test would notice."""
     wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
@@ -82,23 +101,50 @@ def test_masters_use_direct_links(served: Cluster) -> None:
 def test_commits_and_round_trips(
     served: Cluster,
     fs: FileSystem,
-    monkeypatch: pytest.MonkeyPatch,
+    sent: Counter[str],
     call: Callable[[FileSystem, int], object],
     commits: int,
     requests: str,
 ) -> None:
     """Rounded, since masters and clients also have work of their own now and then."""
-    sent: Counter[str] = Counter()
-    stub, direct = Channel._stub, Connection.call
-    monkeypatch.setattr(Channel, "_stub", lambda self, rpc: sent.update([f"gRPC:{rpc.name}"]) or stub(self, rpc))
-    monkeypatch.setattr(
-        Connection, "call", lambda self, rpc, *more: sent.update([rpc.name]) or direct(self, rpc, *more)
-    )
     before = metric(served, "alluxio_journal_commit_seconds_count")
     for number in range(CALLS):
         call(fs, number)
     assert round((metric(served, "alluxio_journal_commit_seconds_count") - before) / CALLS) == commits
-    assert +Counter({name: round(count / CALLS) for name, count in sent.items()}) == Counter(requests.split())
+    assert per_call(sent) == Counter(requests.split())
+
+
+def test_small_reads_from_another_host_need_no_stream(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:
+    data = random.Random(1).randbytes(1 << 20)
+    fs.write_bytes("/far", data, block_size_bytes=300_000)
+    with served.file_system(user_short_circuit_enabled="false") as far, far.open_file("/far") as file:
+        assert file.pread(299_990, 20) == data[299_990:300_010]
+        sent.clear()
+        for offset in range(0, 1000 * CALLS, 1000):
+            assert (far.read_bytes("/small"), file.pread(offset, 4096)) == (bytes(4096), data[offset : offset + 4096])
+        assert per_call(sent) == {"GetStatus": 1, "GetBlock": 2}
+        assert file.read() == data
+
+
+def test_random_reads_of_many_local_blocks_need_no_calls(
+    fs: FileSystem, sent: Counter[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Beyond the blocks that stay open, each read locked one on the worker. Parallel reads share one place."""
+    size, count = 200_000, LOCAL_BLOCKS_OPEN_MAX + 8
+    data = random.Random(2).randbytes(size * count)
+    fs.write_bytes("/wide", data, block_size_bytes=size)
+    monkeypatch.setattr("pyalluxio.client.block_folders.OPEN_BYTES_MAX", size)  # as with blocks of the usual size
+    monkeypatch.delattr("pyalluxio.client.file_reader.AsyncFileReader._failed_at")
+    offsets = [size * number for number in range(count)]
+    with fs.open_file("/wide") as file, ThreadPoolExecutor(8) as threads:
+        assert all(file.pread(offset, 10) == data[offset : offset + 10] for offset in offsets)
+        sent.clear()
+        assert all(file.pread(offset, 10) == data[offset : offset + 10] for offset in offsets * 10)
+        assert sent["gRPC:OpenLocalBlock"] < count  # the reports of blocks that were read, one each second
+        for offset in offsets[-4:] * TURNS_MAX * 2:
+            file.pread(offset, 10)
+        assert all(file._core.bytes_now(offset, 10) for offset in offsets[-4:]), "blocks in use stay open"
+        assert all(threads.map(lambda offset: file.pread(offset, size) == data[offset : offset + size], offsets * 10))
 
 
 def test_a_worker_commits_small_blocks_by_direct_calls(served: Cluster, fs: FileSystem) -> None:

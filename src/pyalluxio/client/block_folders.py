@@ -64,10 +64,13 @@ class BlockFolders:
         if len(folders) > FOLDERS_MAX:
             del folders[next(iter(folders))]
 
-    def open(self, address: WorkerAddress, block: BlockInfo) -> LocalBlockReader | None:
-        """Return a block of a worker, or None if the worker must be asked for it. Makes no call."""
+    def open(self, address: WorkerAddress, block: BlockInfo, *, is_brief: bool = False) -> LocalBlockReader | None:
+        """Return a block of a worker, or None if the worker must be asked for it. Makes no call.
+
+        is_brief  the caller closes it for its next block, so it may exceed the limit of open bytes
+        """
         folders = self._known.get(address)
-        if not folders or self._open_bytes + block.length > OPEN_BYTES_MAX:
+        if not folders or (self._open_bytes + block.length > OPEN_BYTES_MAX and not is_brief):
             return None
         unreported = self._unreported.setdefault(address, set())
         if len(unreported) >= UNREPORTED_MAX:

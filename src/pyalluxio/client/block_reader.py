@@ -12,6 +12,7 @@ import os
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TypeVar
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DeadlineExceeded, OutOfRange, Status, Unavailable
 from pyalluxio.wire import frames
@@ -28,6 +29,8 @@ ACKNOWLEDGE_BYTES = 2 << 20
 INLINE_BYTES_MAX = 128 << 10
 
 CLOSE_TIMEOUT_S = 5.0
+
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +73,20 @@ class ReadRange:
     position_short: bool = False
     chunk_bytes: int = 1 << 20
 
+    def message(self) -> block_worker_pb2.ReadRequest:
+        """Return the request as it travels."""
+        return block_worker_pb2.ReadRequest(
+            block_id=self.block_id,
+            offset=self.offset,
+            length=self.length,
+            promote=self.promote,
+            chunk_size=self.chunk_bytes,
+            position_short=self.position_short,
+            open_ufs_block_options=(
+                self.ufs.message() if self.ufs is not None else dataserver_protocol_pb2.OpenUfsBlockOptions()
+            ),
+        )
+
 
 class RemoteBlockReader:
     """The chunks of one ReadBlock stream, in order."""
@@ -86,17 +103,7 @@ class RemoteBlockReader:
     @classmethod
     async def open(cls, channel: Channel, what: ReadRange, timeout_s: float) -> RemoteBlockReader:
         """Start reading; errors of the worker arrive with the first chunk."""
-        request = block_worker_pb2.ReadRequest(
-            block_id=what.block_id,
-            offset=what.offset,
-            length=what.length,
-            promote=what.promote,
-            chunk_size=what.chunk_bytes,
-            position_short=what.position_short,
-            open_ufs_block_options=(
-                what.ufs.message() if what.ufs is not None else dataserver_protocol_pb2.OpenUfsBlockOptions()
-            ),
-        ).SerializeToString()
+        request = what.message().SerializeToString()
         stream = await channel.stream(method(WORKER, "ReadBlock"), raw=True)
         try:
             await stream.write(request)
@@ -219,8 +226,9 @@ class LocalBlockReader:
         Any thread may call it: the descriptor is closed when its last reader is through, since a number closed under a
         reader may be another file by then.
         """
-        if not self._enter():
-            return 0
+        return self._read_into(buffer, offset) if self._enter() else 0
+
+    def _read_into(self, buffer: memoryview, offset: int) -> int:
         read_bytes = 0
         try:
             read_bytes = os.preadv(self._descriptor, [buffer], offset)
@@ -233,8 +241,9 @@ class LocalBlockReader:
 
         The kernel writes into new memory, which need not be cleared first: that would take as long as the read.
         """
-        if not self._enter():
-            return b""
+        return self._read(offset, count) if self._enter() else b""
+
+    def _read(self, offset: int, count: int) -> bytes:
         data = b""
         try:
             data = os.pread(self._descriptor, count, offset)
@@ -258,13 +267,28 @@ class LocalBlockReader:
         """Like `pread_now`, on another thread when it is worth it."""
         if len(buffer) <= INLINE_BYTES_MAX:
             return self.pread_now(buffer, offset)
-        return await asyncio.to_thread(self.pread_now, buffer, offset)
+        return await self._on_thread(self._read_into, buffer, offset) if self._enter() else 0
 
     async def read(self, offset: int, count: int) -> bytes:
         """Like `read_now`, on another thread when it is worth it."""
         if count <= INLINE_BYTES_MAX:
             return self.read_now(offset, count)
-        return await asyncio.to_thread(self.read_now, offset, count)
+        return await self._on_thread(self._read, offset, count) if self._enter() else b""
+
+    async def _on_thread(self, read: Callable[..., _T], *arguments: object) -> _T:
+        """Run a read for which `_enter` was called: a parallel read may close the file before the thread begins."""
+        turn = threading.Lock()  # taken by the thread, or by a caller that was cancelled before
+
+        def read_unless_cancelled() -> _T:
+            if not turn.acquire(blocking=False):
+                raise asyncio.CancelledError
+            return read(*arguments)
+
+        try:
+            return await asyncio.to_thread(read_unless_cancelled)
+        finally:
+            if turn.acquire(blocking=False):
+                self._leave(0)
 
     def close_now(self) -> bool:
         """Close the file; return whether it was open. The worker keeps the block until `close`."""

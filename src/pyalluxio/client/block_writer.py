@@ -19,12 +19,10 @@ from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import SMALL_BLOCKS
 
 # A local writer asks for at least this much more when its reservation ends, as official clients do.
 RESERVE_MORE_BYTES_MIN = 8 << 20
-SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
-# Up to this size, setting up a stream or a short circuit takes longer than sending the bytes.
-SMALL_BLOCK_BYTES_MAX = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)

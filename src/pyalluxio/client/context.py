@@ -80,7 +80,7 @@ class Context:
         self.clock = clock
         self.chance = chance or random.Random()
         self.no_short_circuit: set[WorkerAddress] = set()
-        self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock
+        self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock and GetBlock
         self._worker_options = worker_options
         self._channels: dict[str, Channel] = {}
         self.workers_known: list[WorkerInfo] = []

@@ -1,15 +1,16 @@
 """Reading a file block by block, each from the best source that still works.
 
 Sequential reads keep one stream per block open; positioned reads open a stream of their own, or use a block file on
-this host. A failed worker is skipped until every source has failed. After a pause the file's status and the list of
-workers are then fetched again, until the retry policy gives up.
+this host. A small range of a cached block takes one call instead of a stream. A failed worker is skipped until every
+source has failed. After a pause the file's status and the list of workers are then fetched again, until the retry
+policy gives up.
 """
 
 from __future__ import annotations
 
 import asyncio
 import io
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager, suppress
 from functools import partial
@@ -28,6 +29,7 @@ from pyalluxio.client.new_bytes import blank, writable_view
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
 from pyalluxio.client.retry import Retry
+from pyalluxio.client.small_range import SmallRange
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlluxioError,
@@ -39,9 +41,11 @@ from pyalluxio.errors import (
     OutOfRange,
     Status,
     Unavailable,
+    Unimplemented,
     from_status,
 )
 from pyalluxio.ufs import fingerprint
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 # Errors that every other worker would return, too.
 _FINAL = frozenset({Status.PERMISSION_DENIED, Status.INVALID_ARGUMENT, Status.OUT_OF_RANGE, Status.UNIMPLEMENTED})
@@ -52,8 +56,10 @@ _PASSING = frozenset(
 
 _T = TypeVar("_T")
 
-# Of one file; random reads in a larger one open blocks again and again.
+# Of one file. In a larger one, the further blocks take turns in one of these places.
 LOCAL_BLOCKS_OPEN_MAX = 16
+# A block that had this many turns is read often, and gets a place of its own, which takes about as long as they did.
+TURNS_MAX = 32
 LOST_BELIEVED_S = 5.0
 READ_ALL_CHUNK_BYTES = 8 << 20
 # Of a block file that was just opened; the rest goes straight to where the caller wants it.
@@ -99,6 +105,7 @@ class AsyncFileReader:
         self._ahead: _BlockStream | None = None  # of the next block
         self._read_through_to = -1  # the end of the last block that was streamed as a whole
         self._local: OrderedDict[int, LocalBlockReader] = OrderedDict()
+        self._turns: Counter[int] = Counter()  # by block id
         self._not_local: set[int] = set()  # numbers of blocks for which `open_at` found no file
         self._cache_requested: set[int] = set()
         self._reads = 0  # under way
@@ -377,10 +384,20 @@ class AsyncFileReader:
 
     async def _open_stream(self, source: Source, block: BlockInfo, start: int, length: int) -> _BlockStream:
         what = self._range(block, start, length, position_short=False)
-        channel = self._context.channel(source.address)
         with self._waiting(source):
-            reader = await RemoteBlockReader.open(channel, what, self._settings.read_timeout_s)
+            reader = await self._open_remote(source, what)
         return _BlockStream(reader, source, block, block.offset + start, length, starts_at_zero=start == 0)
+
+    async def _open_remote(self, source: Source, what: ReadRange) -> RemoteBlockReader | SmallRange:
+        context, timeout_s = self._context, self._settings.read_timeout_s
+        channel = context.channel(source.address)
+        is_small = what.length <= SMALL_BLOCK_BYTES_MAX and source.kind is not SourceKind.UFS
+        if is_small and source.address not in context.only_streams:
+            try:
+                return await SmallRange.get(channel, what, timeout_s)
+            except Unimplemented:
+                context.only_streams.add(source.address)
+        return await RemoteBlockReader.open(channel, what, timeout_s)
 
     async def _open_ahead(self, current: BlockInfo) -> None:
         """Request the next block if it is only in a distant storage, so that a worker fetches it meanwhile."""
@@ -474,7 +491,7 @@ class AsyncFileReader:
     async def _pread_remote(self, source: Source, block: BlockInfo, start: int, view: memoryview) -> None:
         settings = self._settings
         what = self._range(block, start, len(view), position_short=len(view) < settings.pread_bytes_max)
-        reader = await RemoteBlockReader.open(self._context.channel(source.address), what, settings.read_timeout_s)
+        reader = await self._open_remote(source, what)
         try:
             done = 0
             while done < len(view):
@@ -486,7 +503,7 @@ class AsyncFileReader:
         except BaseException:
             reader.cancel()
             raise
-        if not self._context.in_background(reader.close()):
+        if isinstance(reader, RemoteBlockReader) and not self._context.in_background(reader.close()):
             await reader.close()
         self._request_cache(block, source, was_read_through=start == 0 and len(view) == block.length)
 
@@ -520,9 +537,13 @@ class AsyncFileReader:
             return None
         promote = self._read_type == "CACHE_PROMOTE"
         folders = self._context.folders
-        local = None if promote else folders.open(source.address, block)
+        is_brief = len(self._local) >= LOCAL_BLOCKS_OPEN_MAX
+        if is_brief:
+            self._turns[block.block_id] += 1
+            is_brief = self._turns[block.block_id] % TURNS_MAX != 0
+        local = None if promote else folders.open(source.address, block, is_brief=is_brief)
         if local is not None:
-            return await self._keep(local, block)
+            return await self._keep(local, block, is_brief=is_brief)
         try:
             channel = self._context.channel(source.address)
             count, learn = self._context.moved.read, partial(folders.learn, source.address)
@@ -543,8 +564,11 @@ class AsyncFileReader:
             raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
         return await self._keep(local, block)
 
-    async def _keep(self, local: LocalBlockReader, block: BlockInfo) -> LocalBlockReader:
-        """Keep a block open for later reads, in place of the one that was opened first if there are too many."""
+    async def _keep(self, local: LocalBlockReader, block: BlockInfo, *, is_brief: bool = False) -> LocalBlockReader:
+        """Keep a block open for later reads, in place of the one that was opened first if there are too many.
+
+        is_brief  it is the next one to be closed: that takes no call, unlike closing one that the worker has locked
+        """
         index = block.offset // self.status.block_size_bytes
         raced = self._local.pop(index, None)
         self._local[index] = local
@@ -552,6 +576,8 @@ class AsyncFileReader:
             await raced.close()
         while len(self._local) > LOCAL_BLOCKS_OPEN_MAX:
             await self._local.popitem(last=False)[1].close()
+        if is_brief and index in self._local:
+            self._local.move_to_end(index, last=False)
         return local
 
     async def _forget_local(self, index: int) -> None:
@@ -723,7 +749,7 @@ class _BlockStream:
 
     def __init__(
         self,
-        reader: RemoteBlockReader,
+        reader: RemoteBlockReader | SmallRange,
         source: Source,
         block: BlockInfo,
         position: int,

@@ -25,7 +25,6 @@ from typing import Any
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.block_writer import (
-    SMALL_BLOCK_BYTES_MAX,
     BlockWriter,
     LocalBlockWriter,
     RemoteWriter,
@@ -41,6 +40,7 @@ from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unimplemented, from_status
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 log = logging.getLogger(__name__)
 

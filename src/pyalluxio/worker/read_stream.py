@@ -18,7 +18,7 @@ from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.local_blocks import BlockReader, BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.sending import FileRange, Source, send_block
+from pyalluxio.worker.sending import FileRange, Source, send_block, small_range
 from pyalluxio.worker.shared_fetch import Follower, SharedFetches, StoredBlock
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.stream_calls import MIGRATE, new_session
@@ -33,7 +33,7 @@ Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the
 
 
 class ReadStreams:
-    """Handles ReadBlock."""
+    """Handles ReadBlock and GetBlock."""
 
     def __init__(
         self,
@@ -52,6 +52,9 @@ class ReadStreams:
 
     def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
         return send_block(requests, self.opened, self.chunk_bytes_max)
+
+    async def get_block(self, request: Any, call: Any) -> bytes:
+        return await small_range(request, self.opened)
 
     @asynccontextmanager
     async def opened(self, request: Any) -> AsyncIterator[Source]:

@@ -1,6 +1,6 @@
-"""The stream of ReadBlock, whatever the source of its bytes.
+"""The stream of ReadBlock, and the single reply of GetBlock, whatever the source of their bytes.
 
-Rules (client = official or Python):
+Rules of the stream (client = official or Python):
 
 1. The first message is the request; later ones are acknowledgements, which are received and ignored.
 2. Chunks are never empty and never exceed the request in sum. HTTP/2 flow control paces them: one chunk is in flight
@@ -16,6 +16,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.wire.frames import data_of_read_response, read_response
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.block_io import ReadFile
 from pyalluxio.worker.stream_calls import check_block_id, for_stream
 
@@ -80,6 +82,21 @@ async def send_block(
     finally:
         if client_is_done is not None:
             client_is_done.cancel()
+
+
+async def small_range(request: Any, opened: Callable[[Any], AbstractAsyncContextManager[Source]]) -> bytes:
+    """Return one ReadResponse with all bytes of a request, fewer at the end of the block."""
+    _check(request)
+    if request.length > SMALL_BLOCK_BYTES_MAX:
+        raise InvalidArgument(
+            f"GetBlock requests {request.length} bytes, more than {SMALL_BLOCK_BYTES_MAX}; use ReadBlock."
+        )
+    responses = []
+    async with opened(request) as source:
+        while response := await source.response(request.length):
+            responses.append(response)
+        await source.finish()
+    return responses[0] if len(responses) == 1 else read_response(b"".join(map(data_of_read_response, responses)))
 
 
 def chunk_bytes(request: Any, chunk_bytes_max: int) -> int:

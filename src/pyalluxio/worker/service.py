@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pyalluxio.ids import BlockId
+from pyalluxio.wire import small_blocks
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker import stream_calls
@@ -19,7 +20,7 @@ from pyalluxio.worker.stream_calls import MIGRATE, check_block_id
 from pyalluxio.worker.write_stream import WriteStreams
 
 SERVICE = stream_calls.SERVICE
-SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
+SMALL_BLOCKS = small_blocks.SMALL_BLOCKS
 
 
 class BlockWorkerService:
@@ -29,6 +30,7 @@ class BlockWorkerService:
     # The parts handle these directly.
     read_block: Callable[..., Any]
     write_block: Callable[..., Any]
+    get_block: Callable[..., Any]
     put_block: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
@@ -51,6 +53,7 @@ class BlockWorkerService:
         self.writes = writes
         self.read_block = reads.read_block
         self.write_block = writes.write_block
+        self.get_block = reads.get_block
         self.put_block = writes.put_block
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block

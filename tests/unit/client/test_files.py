@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import re
+import threading
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from pyalluxio.client import context
+from pyalluxio.client.block_reader import INLINE_BYTES_MAX, LocalBlockReader
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
@@ -866,3 +870,19 @@ async def test_no_file_is_reported_with_its_path() -> None:
     async with small_cluster() as cluster:
         with pytest.raises(NotFound, match=r'(?m)^Path "/nope" does not exist\.$'):
             await cluster.fs.open_file("alluxio:///nope")
+
+
+async def test_a_cancelled_read_leaves_the_buffer_and_no_open_file(tmp_path: Path) -> None:
+    """It waited for a thread; the caller may use its buffer for other data by the time that one is free."""
+    (tmp_path / "block").write_bytes(b"x" * (INLINE_BYTES_MAX + 1))
+    descriptor = os.open(tmp_path / "block", os.O_RDONLY)
+    reader, buffer = LocalBlockReader(None, descriptor, 1, lambda count: None), bytearray(INLINE_BYTES_MAX + 1)
+    with ThreadPoolExecutor(1) as threads:
+        asyncio.get_running_loop().set_default_executor(threads)
+        is_free = threading.Event()
+        threads.submit(is_free.wait, 30)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(reader.pread(memoryview(buffer), 0), 0.01)
+        await reader.close()
+        is_free.set()
+    assert (any(buffer), reader._users) == (False, 0)

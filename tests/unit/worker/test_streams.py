@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from pyalluxio.client.block_reader import ReadRange, UfsBlock
+from pyalluxio.client.small_range import SmallRange
 from pyalluxio.errors import (
     AlreadyExists,
     FileDoesNotExist,
@@ -25,6 +27,7 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.frames import data_of_write_request, read_response, write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker import metrics as counters
 from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.waiting import until
@@ -246,6 +249,28 @@ async def test_stranger_is_refused(worker: WorkerUnderTest) -> None:
 def ufs_file(worker: WorkerUnderTest, data: bytes) -> str:
     (worker.ufs / "file").write_bytes(data)
     return f"{worker.ufs}/file"
+
+
+async def test_a_small_range_comes_in_one_call(worker: WorkerUnderTest) -> None:
+    """As from a stream: a block that was evicted meanwhile is read from the under storage, and cached again."""
+    await worker.write_block(A, DATA)
+    stored = UfsBlock(ufs_file(worker, b"head" + DATA[:1000]), 4, 1000, MOUNT_ID, no_cache=False)
+    for what, expected in (
+        (ReadRange(A, 7, SMALL_BLOCK_BYTES_MAX), DATA[7 : 7 + SMALL_BLOCK_BYTES_MAX]),
+        (ReadRange(B, 0, 1000, stored), DATA[:1000]),
+    ):
+        assert await (await SmallRange.get(worker.channel, what, 30)).next_chunk() == expected
+    assert worker.committed == {A: len(DATA), B: 1000}
+    for what, error, words in (
+        (ReadRange(A, len(DATA) - 5, 10), OutOfRange, f"ended at byte {len(DATA)}"),
+        (ReadRange(A, len(DATA), 10), OutOfRange, f"ended at byte {len(DATA)}"),
+        (ReadRange(A, 0, SMALL_BLOCK_BYTES_MAX + 1), InvalidArgument, "use ReadBlock"),
+        (ReadRange(A, -1, 10), InvalidArgument, "offset -1"),
+        (ReadRange(B + 1, 0, 10), NotFound, "is not on this worker"),
+    ):
+        with pytest.raises(error, match=words):
+            await SmallRange.get(worker.channel, what, 30)
+    assert await worker.blocks.remove(A, timeout_s=5), "no lock is left"
 
 
 async def test_read_through_caches_a_whole_block(worker: WorkerUnderTest) -> None:

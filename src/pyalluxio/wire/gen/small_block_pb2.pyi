@@ -1,3 +1,4 @@
+from pyalluxio.wire.gen import block_worker_pb2 as _block_worker_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Optional as _Optional

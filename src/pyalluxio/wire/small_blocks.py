@@ -1,0 +1,7 @@
+"""What clients and workers agree on for blocks, and ranges of them, that fit into one call."""
+
+from __future__ import annotations
+
+SMALL_BLOCKS = "pyalluxio.block.SmallBlockService"
+# Up to this size, setting up a stream or a short circuit takes longer than sending the bytes.
+SMALL_BLOCK_BYTES_MAX = 256 << 10
