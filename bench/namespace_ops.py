@@ -18,6 +18,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from tests.unit.master.journaling import Journaling
+
 from pyalluxio.journal.entries import BlockInfoEntry, OperationId
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.ops import (
@@ -31,7 +35,7 @@ from pyalluxio.master.ops import (
     list_status,
 )
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
-from pyalluxio.master.ops.context import Journaling, OpContext, OpSettings, ReadContext, run_at_once
+from pyalluxio.master.ops.context import OpContext, OpSettings, ReadContext, run_at_once
 from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.delete import DeleteRequest

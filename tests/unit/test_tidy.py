@@ -214,6 +214,14 @@ def test_pages_about_the_inside_name_the_files_that_there_are() -> None:
             assert modules <= named, f"{label(page)} does not explain {sorted(modules - named)}"
 
 
+def test_benchmarks_import_what_exists() -> None:
+    """No test runs them, so one whose import was moved would fail only when a figure is needed."""
+    for _, tree in trees(sorted((ROOT / "bench").glob("*.py"))):
+        for node in ast.walk(tree):
+            if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(("pyalluxio", "tests")):
+                exec(ast.unparse(node), {})
+
+
 def test_shell_scripts_can_be_run() -> None:
     """A script that lost its executable bit works for the one who calls it with sh."""
     scripts = [file for file in written_files() if file.read_bytes()[:2] == b"#!"]
