@@ -382,6 +382,7 @@ async def test_a_write_that_ends_while_the_server_stops_is_committed(
     stream = await open_channel().stream(WRITE, 60)
     message = block_worker_pb2.WriteRequest(chunk=block_worker_pb2.Chunk(data=b"x"))
     await stream.write(message)
+    await until(lambda: server._gate.has_streams)
     stopping = asyncio.ensure_future(server.stop(60))
 
     async def is_refusing() -> bool:

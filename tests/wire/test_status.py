@@ -30,6 +30,10 @@ TEXTS = {
         "DNS resolution failed for m:1: C-ares status is not ARES_SUCCESS: [x: Could not contact DNS servers]",
         "Cannot reach m:1: Could not contact DNS servers",
     ),
+    "stopped": (
+        "Stream removed (Socket closed (GOAWAY received; Error code: 0; Debug Text: ))",
+        "Cannot reach m:1: the server has closed the connection",
+    ),
     "closed": ("Socket closed", "Cannot reach m:1: Socket closed"),
     "nothing": ("", "Cannot reach m:1: the connection was closed"),
     "a text of the server": ("safe mode: wait 5 s", "safe mode: wait 5 s"),

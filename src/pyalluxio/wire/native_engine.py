@@ -33,6 +33,8 @@ BATCH_CALLS_MAX = 128
 IO_THREADS = 2
 # Threads that wait for slow readers of streamed listings; further ones queue.
 BLOCKED_STREAM_THREADS = 16
+# Closing the front drops the replies that its threads have not sent yet, and it does not report when they have.
+LAST_REPLIES_S = 0.25
 
 
 class NativeEngine:
@@ -92,6 +94,7 @@ class NativeEngine:
 
     async def stop(self, grace_s: float) -> None:
         self._stopping = True
+        has_calls = bool(self._tasks) or self._gate.has_streams
         fallback = asyncio.ensure_future(self._fallback.stop(grace_s))
         if self._tasks:
             await asyncio.wait(self._tasks.values(), timeout=grace_s)
@@ -99,6 +102,8 @@ class NativeEngine:
             self._front.fail(call_id, Status.UNAVAILABLE, "The server is stopping.")
             task.cancel()
         await fallback
+        if has_calls:
+            await asyncio.sleep(LAST_REPLIES_S)
         await self._loop.run_in_executor(None, self._front.close)
         await self._loop.run_in_executor(None, self._thread.join, 5.0)
         self._executor.shutdown(wait=False, cancel_futures=True)

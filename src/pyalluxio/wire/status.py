@@ -89,6 +89,8 @@ def from_rpc_error(error: Any, peer: str) -> AlluxioError:
 
 def _last_cause(text: str) -> str:
     """Return the readable part of gRPC's nested text, such as "Connection refused"."""
+    if "GOAWAY received" in text:
+        return "the server has closed the connection"
     cause = text.rpartition("last error: ")[2].rpartition(": ")[2].strip(" ]")
     return _ERRNO.sub("", cause) or "the connection was closed"
 
