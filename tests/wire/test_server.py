@@ -375,11 +375,16 @@ async def test_stop_ends_calls_in_flight_with_a_retryable_status(
     assert failure.value.status.name in ("UNAVAILABLE", "CANCELLED")
 
 
+@pytest.mark.parametrize("gives_up_channel", [False, True])
 async def test_a_write_that_ends_while_the_server_stops_is_committed(
-    server: Server, open_channel: Callable[..., Channel]
+    server: Server, open_channel: Callable[..., Channel], gives_up_channel: bool
 ) -> None:
-    """A worker got a SIGTERM as a file was closed: "Channel ... is not authenticated here", and the file was lost."""
-    stream = await open_channel().stream(WRITE, 60)
+    """A worker got a SIGTERM as a file was closed: "Channel ... is not authenticated here", and the file was lost.
+
+    A client gives up its channel if another call has reached a further process of that worker meanwhile.
+    """
+    channel = open_channel()
+    stream = await channel.stream(WRITE, 60)
     message = block_worker_pb2.WriteRequest(chunk=block_worker_pb2.Chunk(data=b"x"))
     await stream.write(message)
     await until(lambda: server._gate.has_streams)
@@ -394,6 +399,9 @@ async def test_a_write_that_ends_while_the_server_stops_is_committed(
 
     while not await is_refusing():
         assert not stopping.done()
+    if gives_up_channel:
+        await channel._sasl.done_writing()
+        await channel._sasl.code()
     await stream.write(message)
     await stream.done_writing()
     assert (await stream.read()).offset == 2 * message.ByteSize()

@@ -66,6 +66,7 @@ class SaslService:
         self._authenticator = authenticator
         self._registry = registry
         self._closing = asyncio.Event()
+        self.keeps_channels = False  # once the server begins to stop
         self.offer: Offer | None = None  # of direct calls
 
     async def authenticate(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[Any]:
@@ -83,7 +84,7 @@ class SaslService:
             await self._until_closed(requests)
         finally:
             # A call in progress when the server stops may still need its identity at its end.
-            if not self._closing.is_set():
+            if not self.keeps_channels:
                 self._registry.forget(channel_id)
 
     def _success(self, first: Any) -> Any:
@@ -109,4 +110,5 @@ class SaslService:
 
     def close(self) -> None:
         """End every authentication stream; the server is stopping."""
+        self.keeps_channels = True
         self._closing.set()

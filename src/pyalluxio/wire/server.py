@@ -121,6 +121,9 @@ class Server:
         if self._engine is None:
             return
         engine, self._engine = self._engine, None
+        if self._sasl is not None:
+            # A client gives up its channel when its next call reaches another process on this port.
+            self._sasl.keeps_channels = True
         stopping = asyncio.gather(*(part.stop(grace_s) for part in (engine, self.direct) if part is not None))
         idle = asyncio.ensure_future(self._gate.until_idle())
         try:
