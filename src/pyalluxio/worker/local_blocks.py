@@ -202,16 +202,16 @@ class LocalBlocks:
         Raises:   BlockAlreadyExists.  OutOfSpace.  DiskFull: the file system has less room than the quota.
         """
         until_s = time.monotonic() + ROOM_TIMEOUT_S
-        find_room: Callable[[], Awaitable[bool]] = self._first_room
+        is_first = True
         while True:
             await self._evict_ahead(reserve_bytes, medium=medium)
             try:
                 placed = self.store.create(session_id, block_id, reserve_bytes, tier=tier, medium=medium, pin=pin)
                 break
             except OutOfSpace:
-                if not pin or time.monotonic() > until_s or not await find_room():
+                if not await self._find_room(is_first=is_first, may_unpin=pin and time.monotonic() <= until_s):
                     raise
-                find_room = self.make_room
+                is_first = False
         self._delete(placed.evicted)
         disk = self._disks[placed.location]
         try:
@@ -223,24 +223,24 @@ class LocalBlocks:
     async def grow(self, session_id: SessionId, block_id: BlockId, more_bytes: int) -> None:
         """Reserve more space; when this returns, the files of the blocks evicted for it are deleted."""
         until_s = time.monotonic() + ROOM_TIMEOUT_S
-        find_room: Callable[[], Awaitable[bool]] = self._first_room
+        is_first = True
         while True:
             await self._evict_ahead(more_bytes, location=self._temporary(session_id, block_id).location)
             try:
                 evicted = self.store.grow(session_id, block_id, more_bytes)
                 break
             except OutOfSpace:
-                may_wait = self.store.has_creation_pin(block_id) and time.monotonic() < until_s
-                if not may_wait or not await find_room():
+                may_unpin = self.store.has_creation_pin(block_id) and time.monotonic() < until_s
+                if not await self._find_room(is_first=is_first, may_unpin=may_unpin):
                     raise
-                find_room = self.make_room
+                is_first = False
         if evicted:
             self._delete(evicted)
             await self._disks[evicted[0].location].change(_nothing)
 
-    async def _first_room(self) -> bool:
-        """Like `make_room`, but leases end first; a writer waits for them only once."""
-        return await self.outlast_leases() or await self.make_room()
+    async def _find_room(self, *, is_first: bool, may_unpin: bool) -> bool:
+        """Return whether another attempt may find space; a writer waits for leases only once."""
+        return (is_first and await self.outlast_leases()) or (may_unpin and await self.make_room())
 
     async def _evict_ahead(self, length: int, *, medium: str = "", location: Location | None = None) -> None:
         """Free space in steps when a large block replaces very many small ones."""

@@ -55,6 +55,13 @@ async def test_a_writer_gets_the_space(worker: WorkerUnderTest) -> None:
     assert worker.blocks.store.committed(A) is None
 
 
+async def test_a_copy_from_the_under_storage_gets_the_space(worker: WorkerUnderTest) -> None:
+    (worker.ufs / "file").write_bytes(DATA)
+    await worker.read_block(A, 0, 10)
+    await worker.read_block(B, 0, len(DATA), ufs_path=str(worker.ufs / "file"), block_size=len(DATA))
+    assert B in worker.committed
+
+
 @pytest.mark.parametrize(
     ("call", "message"), [("RemoveBlock", pb.RemoveBlockRequest(block_id=A)), ("FreeWorker", pb.FreeWorkerRequest())]
 )
