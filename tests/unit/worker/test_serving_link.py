@@ -64,6 +64,23 @@ def test_frames_survive_any_cuts(payloads: list[bytes], cuts: list[int]) -> None
     assert [frame for piece in pieces for frame in reader.feed(piece)] == sent
 
 
+async def test_calls_are_refused_while_the_main_process_reads_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each call that expired left its request in the queue, without a bound."""
+    monkeypatch.setattr("pyalluxio.worker.serving.link.UNSENT_BYTES_MAX", 1 << 20)
+
+    async def ignore(exchange: Exchange, opening: bytes) -> None:
+        return
+
+    with linked(ignore) as link:
+        expired = link.begin(b"")
+        expired.post(bytes(16 << 20))
+        expired.close()
+        with pytest.raises(Unavailable, match="bytes behind, more than 1048576"):
+            link.begin(b"")
+        await until(lambda: link._unsent_bytes == 0)
+        link.begin(b"").close()
+
+
 async def test_each_descriptor_reaches_its_own_exchange(tmp_path: Path) -> None:
     """One that is off by one gives a client the bytes of another block; those of cancelled calls must not stay open."""
 

@@ -25,6 +25,8 @@ from pyalluxio.worker.serving.frames import Frame, Frames
 
 # A sender waits while the receiver has this much to process. A chunk is larger, so one of them is under way at a time.
 WINDOW_BYTES = 256 << 10
+# No exchange begins while this much is not sent: those that were given up leave their messages behind.
+UNSENT_BYTES_MAX = 64 << 20
 # What a message counts in addition to its length, which also bounds the number of empty ones.
 _MESSAGE_BYTES = 256
 _RECEIVED_BYTES = (64 << 10, 256 << 10)  # at a time: usually, and within a long payload
@@ -154,13 +156,19 @@ class Link:
         self._frames = Frames()
         self._descriptors: deque[int] = deque()  # received ahead of their frames
         self._outbox: deque[tuple[bytes | memoryview, int]] = deque()
+        self._unsent_bytes = 0
         self._is_flush_due = False
         self._is_blocked = False
         connection.setblocking(False)
         self._loop.add_reader(connection.fileno(), self._read)
 
     def begin(self, opening: bytes) -> Exchange:
-        """Return a new exchange; close it."""
+        """Return a new exchange; close it. Raises Unavailable: the main process does not read."""
+        if self._unsent_bytes > UNSENT_BYTES_MAX:
+            raise Unavailable(
+                f"The main process of this worker is {self._unsent_bytes} bytes behind, more than {UNSENT_BYTES_MAX}. "
+                "Try again, or use another worker."
+            )
         number = next(self._numbers)
         exchange = self._exchanges[number] = Exchange(self, number)
         self.queue(number, frames.OPEN, opening)
@@ -180,6 +188,7 @@ class Link:
             _close(descriptor)
         self._descriptors.clear()
         self._outbox.clear()
+        self._unsent_bytes = 0
         for task in self._tasks.values():
             task.cancel()
         for exchange in self._exchanges.values():
@@ -206,7 +215,9 @@ class Link:
         if self.closed.is_set():
             _close(descriptor)
             return
-        self._outbox.append((frames.header(number, kind, len(payload)), descriptor))
+        header = frames.header(number, kind, len(payload))
+        self._unsent_bytes += len(header) + len(payload)
+        self._outbox.append((header, descriptor))
         if payload:
             self._outbox.append((payload, _NO_FILE))
         if not self._is_flush_due:
@@ -244,6 +255,7 @@ class Link:
         else:
             sent = socket.send_fds(self._socket, pieces, [descriptor])
             os.close(descriptor)
+        self._unsent_bytes -= sent
         while sent:
             piece, _ = outbox.popleft()
             if len(piece) > sent:
