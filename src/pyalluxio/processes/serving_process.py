@@ -22,6 +22,7 @@ import uvloop
 from pyalluxio import __version__
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes import worker_port
+from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.wire.options import group_mapping
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.link import Link
@@ -37,7 +38,7 @@ def main(version: str) -> NoReturn:
         sys.exit(f"This worker runs version {version}, but {__version__} is installed now. Restart the worker.")
     # The link closes, too, but a process that is paused would not notice.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
-    worker_port.keep_freed_memory()
+    keep_freed_memory()
     uvloop.run(_main())
 
 
@@ -77,10 +78,9 @@ async def _serve(link: Link, reporter: Reporter) -> None:
         for disk in borrower.disks.values():
             disk.give_up(why)
 
-    reporting = asyncio.create_task(reporter.run(borrower.disks))
-    await asyncio.wait((reporting, asyncio.create_task(stop.wait())), return_when=asyncio.FIRST_COMPLETED)
-    if reporting.done():
-        reporting.result()
+    parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), give_back_when_quiet(), stop.wait())]
+    for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
+        ended.result()
     with worker_port.giving_up(give_up_disks):
         await server.stop(worker_port.STOP_GRACE_S)
     reporter.report()

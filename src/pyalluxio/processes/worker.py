@@ -31,6 +31,7 @@ from pyalluxio.conf.addresses import master_rpc_addresses, own_machine, split
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
 from pyalluxio.obs.exposition import text_of
 from pyalluxio.processes import blocks_after_logout, process_service, ready, serving_pool, worker_port
+from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.memory_folder import refuse_foreign
 from pyalluxio.processes.process_service import ProcessService, superusers_of_worker
 from pyalluxio.processes.serving_pool import ServingPool
@@ -98,7 +99,7 @@ def run(conf: Configuration) -> int:
     Raises:   ConfigurationError: a directory, an address or a property cannot be used.  Unavailable: no master was
               found for very long.
     """
-    worker_port.keep_freed_memory()
+    keep_freed_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_main(conf))
 
@@ -250,6 +251,7 @@ async def _serve(conf: Configuration) -> None:
             storage.run_lists(),
             lengths.run(),
             lengths.run_found(),
+            give_back_when_quiet(),
         )
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import errno
 import logging
 import os
@@ -26,8 +25,6 @@ from pyalluxio.wire.tls import Tls
 log = logging.getLogger(__name__)
 
 STOP_GRACE_S = 5.0
-# M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>.
-_MALLOC_PARAMETERS = {-1: 128 << 20, -2: 16 << 20, -3: 32 << 20, -8: 2}
 
 
 class Port(NamedTuple):
@@ -119,23 +116,6 @@ def giving_up(give_up_disks: Callable[[str], None]) -> Iterator[None]:
         yield
     finally:
         timer.cancel()
-
-
-def keep_freed_memory() -> None:
-    """Let glibc keep the memory of chunks between two of them, unless the environment sets its thresholds.
-
-    By default every chunk of 1 MB is mapped, zeroed by the kernel, and unmapped again. With `bench/worker_read.py` on a
-    busy machine this took the worker from 1.16 to 1.03 CPU-seconds a GB, and a client with the same settings from 1.35
-    to 0.95. Another C library lacks the call; then it stays as it is.
-    """
-    if "MALLOC_MMAP_THRESHOLD_" in os.environ:
-        return
-    try:
-        mallopt = ctypes.CDLL("libc.so.6").mallopt
-    except (OSError, AttributeError):
-        return
-    for parameter, value in _MALLOC_PARAMETERS.items():
-        mallopt(parameter, value)
 
 
 def die(error: Exception) -> None:
