@@ -22,6 +22,10 @@ class Problem:
     def text(self) -> str:
         return self._text if isinstance(self._text, str) else self._text()
 
+    def __reduce__(self) -> tuple[type[Problem], tuple[str, str, str, bool]]:
+        """Pickle the text instead of its function: configurations are sent to other processes."""
+        return Problem, (self.text, self.key, self.where, self.is_error)
+
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Problem) and (str(self), self.is_error) == (str(other), other.is_error)
 

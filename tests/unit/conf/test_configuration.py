@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import pickle
 import re
 
 import pytest
@@ -334,3 +335,9 @@ def test_a_port_that_cannot_be(value: str) -> None:
     assert str(caught.value) == (
         f"-D{key}={value} is not valid: write a port number between 1 and 65535, or 0 for a free one."
     )
+
+
+def test_a_configuration_with_an_unknown_property_can_be_pickled() -> None:
+    """A worker sends its own to its serving processes, and a file system to other processes; both failed."""
+    conf = load("client", environ={}, overrides={"alluxio.no.such.key": "1"})
+    assert conf.warnings and pickle.loads(pickle.dumps(conf)).warnings == conf.warnings
