@@ -50,6 +50,20 @@ async def test_a_rename_from_a_temporary_name_is_synced(written: Written, synced
     assert synced == [["file"]]
 
 
+@pytest.mark.parametrize("step", ["rename", "link"])
+async def test_a_file_that_has_its_name_counts_as_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
+) -> None:
+    """The disk was unmounted right after that step. The write failed, yet its file appeared once the disk was back."""
+    (tmp_path / "disk").mkdir()
+    writer = await LocalUfs(f"{tmp_path}/disk").create(f"{tmp_path}/disk/file")
+    await writer.write(b"data")
+    give_name = getattr(os, step)
+    monkeypatch.setattr(os, step, lambda *paths: give_name(*paths) or (tmp_path / "disk").replace(tmp_path / "away"))
+    await writer.close(only_new=step == "link")
+    assert (tmp_path / "away/file").read_bytes() == b"data"
+
+
 UNUSUAL: dict[str, Callable[[Written], object]] = {
     "another program's file": lambda it: it.target.write_text("theirs"),
     "a broken link": lambda it: it.target.symlink_to("nowhere"),

@@ -637,7 +637,8 @@ def _sync_name(path: str) -> None:
     A failure is only logged: the file has its name, and would be left behind if the rename counted as failed.
     """
     try:
-        _sync_directory(os.path.dirname(path))
+        with _opened_directory(os.path.dirname(path)) as folder:
+            _sync_directory(folder)
     except OSError as error:
         log.warning("The name of %s may be lost in a power cut: its folder cannot be synced (%s).", path, error)
 
@@ -680,18 +681,24 @@ def _publish(descriptor: int, temporary: str, path: str, root: str, only_new: bo
         finally:
             os.close(descriptor)
         try:
-            give_name(temporary, path)
+            _name_durably(give_name, temporary, path)
         except FileNotFoundError:
             parent = os.path.dirname(path)
             if os.path.dirname(temporary) == parent:
                 raise
             _make_directory(parent, DEFAULT_DIRECTORY, root)
-            give_name(temporary, path)
+            _name_durably(give_name, temporary, path)
     except (OSError, AlluxioError):
         _unlink_if_there(temporary)
         raise
-    _sync_directory(os.path.dirname(path))
     return _content_hash_of(found)
+
+
+def _name_durably(give_name: Callable[[str, str], None], source: str, target: str) -> None:
+    # Opened first: if its disk were unmounted after the rename, a file that has its name would be reported as failed.
+    with _opened_directory(os.path.dirname(target)) as folder:
+        give_name(source, target)
+        _sync_directory(folder)
 
 
 # The errors of FAT, and some network and FUSE mounts, for a second name of a file.
@@ -720,15 +727,12 @@ def _rename_to_free(source: str, target: str) -> None:
         os.unlink(source)
 
 
-def _sync_directory(path: str) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+def _sync_directory(descriptor: int) -> None:
     try:
         os.fsync(descriptor)
     except OSError as error:
         if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # some network mounts cannot sync a directory
             raise
-    finally:
-        os.close(descriptor)
 
 
 def _discard(descriptor: int, temporary: str) -> None:
