@@ -31,7 +31,6 @@ from typing import ParamSpec, TypeVar
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
-    DirectoryNotEmpty,
     InvalidArgument,
     UfsAccessDenied,
     UfsError,
@@ -40,6 +39,7 @@ from pyalluxio.errors import (
     UfsRefused,
 )
 from pyalluxio.path import is_temporary
+from pyalluxio.ufs import local_deletes
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.cross_device import move_directory, move_file
 from pyalluxio.ufs.host_mounts import mount_point_of
@@ -154,10 +154,10 @@ class LocalUfs(Ufs):
         return await self._run(_make_directory, local_path(path), options, self.root)
 
     async def delete_file(self, path: str) -> bool:
-        return await self._change(_delete_file, local_path(path))
+        return await self._change(local_deletes.delete_file, local_path(path))
 
     async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
-        return await self._change(_delete_directory, local_path(path), recursive)
+        return await self._change(local_deletes.delete_directory, local_path(path), recursive)
 
     async def rename_file(self, source: str, target: str) -> None:
         await self._change(_rename_file, local_path(source), local_path(target))
@@ -779,39 +779,6 @@ def _make_directory(path: str, options: MkdirOptions, root: str) -> bool:
         _set_new_mode(directory, options.mode)
         _try_owner(directory, options.owner, group_to_set(directory, options.owner, options.group))
     return bool(missing)
-
-
-def _delete_file(path: str) -> bool:
-    try:
-        os.unlink(path)
-    except (FileNotFoundError, NotADirectoryError):
-        return False
-    except IsADirectoryError as error:
-        raise InvalidArgument(f"Cannot delete {path} as a file: it is a directory.") from error
-    return True
-
-
-def _delete_directory(path: str, recursive: bool) -> bool:
-    try:
-        if os.path.islink(path) and os.path.isdir(path):
-            if not recursive and os.listdir(path):
-                raise OSError(errno.ENOTEMPTY, "not empty", path)
-            os.unlink(path)  # only the link: its target may be used by others
-        elif recursive:
-            shutil.rmtree(path)
-        else:
-            os.rmdir(path)
-    except FileNotFoundError:
-        return False
-    except NotADirectoryError as error:
-        raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.") from error
-    except OSError as error:
-        if error.errno in (errno.ENOTEMPTY, errno.EEXIST):
-            raise DirectoryNotEmpty(
-                f"Cannot delete {path}: the directory is not empty in the under storage."
-            ) from error
-        raise
-    return True
 
 
 def _rename_file(source: str, target: str) -> None:

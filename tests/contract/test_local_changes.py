@@ -1,4 +1,4 @@
-"""Giving a written file its final name in a local folder: in one step if that is safe, and durably in any case."""
+"""Changes in a local folder: in one step if that is safe, durably, and completely if its disk is unmounted."""
 
 from __future__ import annotations
 
@@ -62,6 +62,16 @@ async def test_a_file_that_has_its_name_counts_as_written(
     monkeypatch.setattr(os, step, lambda *paths: give_name(*paths) or (tmp_path / "disk").replace(tmp_path / "away"))
     await writer.close(only_new=step == "link")
     assert (tmp_path / "away/file").read_bytes() == b"data"
+
+
+async def test_a_recursive_delete_that_has_begun_is_finished(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disk was unmounted meanwhile. The delete failed, so the namespace kept files that the disk no longer had."""
+    (tmp_path / "disk/folder").mkdir(parents=True)
+    (tmp_path / "disk/folder/file").touch()
+    unlink = os.unlink
+    monkeypatch.setattr(os, "unlink", lambda *a, **k: unlink(*a, **k) or (tmp_path / "disk").rename(tmp_path / "away"))
+    assert await LocalUfs(f"{tmp_path}/disk").delete_directory(f"{tmp_path}/disk/folder", recursive=True)
+    assert list((tmp_path / "away").iterdir()) == []
 
 
 UNUSUAL: dict[str, Callable[[Written], object]] = {

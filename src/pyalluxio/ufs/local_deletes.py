@@ -1,0 +1,65 @@
+"""Deleting files and directories of a local or network-mounted file system; these functions block."""
+
+# ruff: noqa: PTH - plain os functions cost less, and take descriptors of folders.
+
+from __future__ import annotations
+
+import errno
+import functools
+import os
+import shutil
+
+from pyalluxio.errors import DirectoryNotEmpty, InvalidArgument
+
+
+def delete_file(path: str) -> bool:
+    """Delete a file; False if there is none."""
+    try:
+        os.unlink(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    except IsADirectoryError as error:
+        raise InvalidArgument(f"Cannot delete {path} as a file: it is a directory.") from error
+    return True
+
+
+def delete_directory(path: str, recursive: bool) -> bool:
+    """Delete a directory, or the link to one; False if there is none."""
+    try:
+        if os.path.islink(path) and os.path.isdir(path):
+            if not recursive and os.listdir(path):
+                raise OSError(errno.ENOTEMPTY, "not empty", path)
+            os.unlink(path)  # only the link: its target may be used by others
+        elif recursive:
+            _delete_tree(path)
+        else:
+            os.rmdir(path)
+    except FileNotFoundError:
+        return False
+    except NotADirectoryError as error:
+        raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.") from error
+    except OSError as error:
+        if error.errno in (errno.ENOTEMPTY, errno.EEXIST):
+            raise DirectoryNotEmpty(
+                f"Cannot delete {path}: the directory is not empty in the under storage."
+            ) from error
+        raise
+    return True
+
+
+def _delete_tree(path: str) -> None:
+    # From its open parent: if the disk were unmounted meanwhile, a delete that has removed all files would fail.
+    folder, name = os.path.split(path)
+    parent = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        shutil.rmtree(name, dir_fd=parent, onerror=functools.partial(_raise_at, folder))
+    finally:
+        os.close(parent)
+
+
+def _raise_at(folder: str, function: object, name: str, failure: tuple[object, BaseException, object]) -> None:
+    """Raise an error of `shutil.rmtree` with the whole path."""
+    error = failure[1]
+    if isinstance(error, OSError):
+        error.filename = os.path.join(folder, name)
+    raise error
