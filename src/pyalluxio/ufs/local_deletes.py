@@ -1,6 +1,6 @@
 """Deleting files and directories of a local or network-mounted file system; these functions block."""
 
-# ruff: noqa: PTH - plain os functions cost less, and take descriptors of folders.
+# ruff: noqa: PTH106, PTH108, PTH112, PTH114, PTH118, PTH208 - paths are text here, as in `local.py`.
 
 from __future__ import annotations
 
