@@ -13,12 +13,11 @@ from grpc import aio
 from pyalluxio.errors import InvariantViolated, Status
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.wire.call_times import CallTimes, now_s
-from pyalluxio.wire.engine import Gate, ServerOptions
+from pyalluxio.wire.engine import Fatal, Gate, ServerOptions
 from pyalluxio.wire.handlers import Call, Handler, ended_by_server, parsed, serialize
 from pyalluxio.wire.sasl import CHANNEL_ID_HEADER
 from pyalluxio.wire.status import GRPC_CODE, describe
 
-Fatal = Callable[[InvariantViolated], None] | None
 Failed = Callable[[Handler, Status, Exception], None]
 
 

@@ -20,8 +20,8 @@ from pygrpc_native import EVENT_CANCEL, STREAM_CLOSED, STREAM_FULL, NativeGrpcFr
 from pyalluxio.errors import InvariantViolated, Status
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.wire.call_times import CallTimes, now_s, observe_step
-from pyalluxio.wire.engine import Gate, ServerOptions
-from pyalluxio.wire.grpcio_engine import Fatal, GrpcioEngine
+from pyalluxio.wire.engine import Fatal, Gate, ServerOptions
+from pyalluxio.wire.grpcio_engine import GrpcioEngine
 from pyalluxio.wire.handlers import Call, Handler, ended_by_server, serialize
 from pyalluxio.wire.private_folder import PrivateFolder, delete_abandoned
 from pyalluxio.wire.sasl import CHANNEL_ID_HEADER
