@@ -107,7 +107,7 @@ class Exchange:
         return None
 
     def end(self) -> None:
-        """Tell the other side that no more messages follow."""
+        """Send the end of this side's messages."""
         self._link.queue(self._number, frames.END)
 
     def fail(self, status: Status, text: str) -> None:
@@ -116,7 +116,7 @@ class Exchange:
     def close(self, *, cancels: bool = True) -> None:
         """Forget the exchange, and send what is queued.
 
-        cancels  the task that answers it, if that still runs; otherwise it must have been told how to end
+        cancels  the task that answers it, if that still runs; otherwise a last message must have ended it
         """
         if self._link.forget(self._number) and cancels and not self.is_ended:
             self._link.queue(self._number, frames.CANCEL)
