@@ -49,6 +49,7 @@ SERVED: dict[str, tuple[str, type]] = {
     metrics_service.SERVICE: ("the leading master", metrics_service.MetricsMasterClientService),
     journal_admin_service.SERVICE: ("every master", journal_admin_service.JournalMasterClientService),
     job_service.SERVICE: ("the leading master", job_service.JobMasterClientService),
+    worker_service.BLOCK_LINKS: ("workers", worker_service.BlockWorkerService),
     worker_service.SMALL_BLOCKS: ("workers", worker_service.BlockWorkerService),
     copy_service.SERVICE: ("workers, for the leading master", copy_service.CopyService),
     process_service.SERVICE: ("masters and workers", process_service.ProcessService),

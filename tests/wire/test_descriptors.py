@@ -102,10 +102,14 @@ ADDITIONS = {
         "renewsWhileOpen": 10002,
         "hiddenUntilComplete": 10003,
         "lengthBytes": 10004,
+        "withAllBlocks": 10005,
     },
     "alluxio.grpc.file.CreateFilePResponse": {"knowsFileIds": 10001, "onlyBlockId": 10002},
     "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001},
-    "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001},
+    "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001, "xattr": 10002},
+    "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001},
+    "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},
+    "alluxio.grpc.file.ListStatusPartialPResponse": {"keys": 10001},
     "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002},
     "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002},
     "alluxio.grpc.file.CheckConsistencyPOptions": {"descendants": 10001},
@@ -214,6 +218,9 @@ def take_additions(name: str, item: object) -> dict[str, int]:
         if field.proto3_optional:  # the compiler wraps such a field into a union of its own, the last one
             assert field.oneof_index == len(item.oneof_decl) - 1
             del item.oneof_decl[field.oneof_index]
+        for entry in [each for each in item.nested_type if field.type_name.endswith(f".{item.name}.{each.name}")]:
+            assert entry.options.map_entry  # the compiler's message for the entries of a map
+            item.nested_type.remove(entry)
         item.field.remove(field)
     return {field.name: field.number for field in added}
 

@@ -18,11 +18,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from typing import Any
 
+from pyalluxio.client import block_links
 from pyalluxio.client import options as request_options
 from pyalluxio.client.block_writer import (
     BlockWriter,
@@ -35,7 +36,7 @@ from pyalluxio.client.block_writer import (
 )
 from pyalluxio.client.context import Context
 from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
-from pyalluxio.client.file_info import WorkerAddress
+from pyalluxio.client.file_info import BlockInfo, WorkerAddress
 from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
 from pyalluxio.client.tracebacks import end_at_caller
@@ -140,6 +141,7 @@ class AsyncFileWriter:
         self._ufs: RemoteWriter | None = None
         self._to_ufs: _OnWorker | None = None
         self._may_be_stored = False
+        self._xattr: dict[str, bytes] = {}
         self._failed: set[WorkerAddress] = set(avoid)
         self._state = "open"
         self._on_error = DiscardOnError(file.path)
@@ -251,6 +253,34 @@ class AsyncFileWriter:
     def expect(self, size_bytes: int) -> None:
         """Reserve only what a file of this size needs; the usual 64 MB for each of many small files fill a worker."""
         self._limits = replace(self._limits, reserve_bytes=max(1, min(size_bytes, self._limits.reserve_bytes)))
+
+    def set_xattr(self, xattr: Mapping[str, bytes]) -> None:
+        """Give the file extended attributes in the step that completes it, such as a checksum of its content."""
+        self._xattr.update(xattr)
+
+    async def link(self, sources: Sequence[BlockInfo]) -> None:
+        """Take blocks of other files as the whole content of a file that was created as `linked`; nothing is sent.
+
+        Raises:   Unimplemented: masters or workers cannot do that.  Unavailable, NotFound: no worker has a block.
+        """
+        self._check_open()
+        try:
+            lengths = [source.length for source in sources]
+            size = block_links.common_block_size(lengths) or 0
+            fits = size == self._block_size or (len(lengths) == 1 and 0 < size < self._block_size)
+            if not fits or self.tell() or self._with_ufs:
+                raise InvalidArgument(
+                    f"{self.status.path} cannot be made of these blocks: all but the last must have {self._block_size} "
+                    "bytes, and the file must be empty and not written through."
+                )
+            if self._file.only_block_id is None or not self._file.options.withAllBlocks:
+                raise Unimplemented(f"The master has not given {self.status.path} its {len(sources)} blocks at once.")
+            first_id, timeout_s = self._file.only_block_id, self._limits.data_timeout_s
+            await block_links.link_all(self._context, first_id, sources, self._replication, timeout_s)
+        except BaseException as error:
+            await self._drop(error)
+            raise
+        self._position = sum(lengths)
 
     async def cancel(self) -> None:
         """Drop everything, the incomplete file too. The old file, if any, is kept."""
@@ -486,8 +516,12 @@ class AsyncFileWriter:
             file_id=created.file_id,
             persist=persist,
             persistence_wait_ms=self._persistence_wait_ms,
+            xattr=self._xattr,
         )
-        await self._context.master.complete_file(created.path, options)
+        master = self._context.master
+        if not await master.complete_file(created.path, options) and self._xattr:
+            wanted = request_options.set_attribute(self._settings.defaults, xattr=self._xattr)
+            await master.set_attribute(created.path, wanted)
         if self._file.is_beside:
             await self._replace()
 

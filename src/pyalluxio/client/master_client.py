@@ -388,8 +388,10 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetNewBlockIdForFile"), request, before_resend=already_added)
         return int(reply.id)
 
-    async def complete_file(self, path: str, options: Any) -> None:
-        await self.call(method(FILES, "CompleteFile"), pb.CompleteFilePRequest(path=path, options=options))
+    async def complete_file(self, path: str, options: Any) -> bool:
+        """Complete a file; return whether the master heeded `xattr`."""
+        reply = await self.call(method(FILES, "CompleteFile"), pb.CompleteFilePRequest(path=path, options=options))
+        return bool(reply.tookXattr)
 
     async def create_directory(self, path: str, options: Any) -> None:
         await self.call(method(FILES, "CreateDirectory"), pb.CreateDirectoryPRequest(path=path, options=options))

@@ -26,7 +26,7 @@ class NewFile(NamedTuple):
     """A file that was just created, `created` being its status there, and belongs at `path`.
 
     knows_ids  the master looks at the file's id, so that calls for it never reach another file at the path
-    only_block_id  the master has added this block, with the length in the options
+    only_block_id  the master has added this block, with the length in the options; or all blocks from this one on
     """
 
     created: FileInfo

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.wire.gen import common_pb2
+from pyalluxio.wire.gen import common_pb2, journal_file_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
 if TYPE_CHECKING:
@@ -197,16 +197,21 @@ def create_directory(
     allow_exists: bool = False,
     ttl_ms: int | None = None,
     ttl_action: str | None = None,
+    xattr: Mapping[str, bytes] | None = None,
 ) -> Any:
-    """Return the options of CreateDirectory."""
+    """Return the options of CreateDirectory; `xattr` as for `create_file`."""
     word = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
-    return pb.CreateDirectoryPOptions(
+    options = pb.CreateDirectoryPOptions(
         allowExists=allow_exists,
         recursive=recursive,
         mode=pmode(_or(mode, defaults.directory_mode)),
         writeType=word,
         commonOptions=common(defaults, ttl_ms=ttl_ms, ttl_action=ttl_action, with_id=defaults.with_operation_ids),
     )
+    if xattr:
+        options.xattr.update(xattr)
+        options.xattrPropStrat = pb.LEAF_NODE
+    return options
 
 
 def new_block(defaults: Defaults, file_id: int | None = None) -> Any:
@@ -222,6 +227,7 @@ def complete_file(
     content_hash: str | None = None,
     persist: bool = False,
     persistence_wait_ms: int = 0,
+    xattr: Mapping[str, bytes] | None = None,
 ) -> Any:
     """Return the options of CompleteFile; `persist` asks for asynchronous persistence (ASYNC_THROUGH)."""
     options = pb.CompleteFilePOptions(commonOptions=common(defaults, with_id=True), fileId=file_id)
@@ -229,6 +235,8 @@ def complete_file(
         options.ufsLength = ufs_length
     if content_hash is not None:
         options.contentHash = content_hash
+    if xattr:
+        options.xattr.update(xattr)
     if persist:
         options.asyncPersistOptions.CopyFrom(schedule_persistence(defaults, wait_ms=persistence_wait_ms))
     return options
@@ -358,8 +366,9 @@ def set_attribute(
     replication_max: int | None = None,
     recursive: bool = False,
     persisted: bool | None = None,
+    xattr: Mapping[str, bytes] | None = None,
 ) -> Any:
-    """Return the options of SetAttribute; what is None stays as it is."""
+    """Return the options of SetAttribute; what is None stays as it is, and so do attributes that `xattr` lacks."""
     options = pb.SetAttributePOptions(
         recursive=recursive, commonOptions=bare_common(defaults, with_id=defaults.with_operation_ids)
     )
@@ -372,6 +381,9 @@ def set_attribute(
     if pinned is not None:
         options.pinned = pinned
         options.pinnedMedia.extend(pinned_media)
+    if xattr:
+        options.xattr.update(xattr)
+        options.xattrUpdateStrategy = journal_file_pb2.UNION_REPLACE
     if persisted is not None:
         options.persisted = persisted
     if replication_min is not None:

@@ -65,6 +65,11 @@ class PathCalls:
         self.quick = QuickOpen(context)
 
     @property
+    def context(self) -> Context:
+        """The connections and settings, for other packages of pyalluxio."""
+        return self._context
+
+    @property
     def defaults(self) -> options.Defaults:
         """The options of calls that set none, for paths without defaults of their own."""
         return self._context.defaults_at(None)
@@ -326,6 +331,7 @@ class PathCalls:
         write_type: str | None = None,
         ttl_ms: int | None = None,
         ttl_action: str | None = None,
+        xattr: Mapping[str, bytes] | None = None,
     ) -> None:
         """Create a directory, with `recursive` also its parents. If it exists: AlreadyExists unless `allow_exists`."""
         path = self._new_path(path)
@@ -339,6 +345,7 @@ class PathCalls:
             allow_exists=allow_exists,
             ttl_ms=ttl_ms,
             ttl_action=ttl_action,
+            xattr=xattr,
         )
         async with self._naming_files_on_the_way(path):
             await self._master.create_directory(path, wanted)
@@ -391,8 +398,12 @@ class PathCalls:
         replication_min: int | None = None,
         replication_max: int | None = None,
         recursive: bool = False,
+        xattr: Mapping[str, bytes] | None = None,
     ) -> None:
-        """Change attributes; None leaves one unchanged. Pins and replication always apply to the whole subtree."""
+        """Change attributes; None leaves one unchanged. Pins and replication always apply to the whole subtree.
+
+        xattr  extended attributes to add or replace
+        """
         path = self._path(path)
         wanted = options.set_attribute(
             self._defaults_at(path),
@@ -406,6 +417,7 @@ class PathCalls:
             replication_min=replication_min,
             replication_max=replication_max,
             recursive=recursive,
+            xattr=xattr,
         )
         await self._master.set_attribute(path, wanted)
 
@@ -571,6 +583,7 @@ class PathCalls:
         avoid: Collection[WorkerAddress] = (),
         hidden: bool = False,
         length_bytes: int | None = None,
+        linked: bool = False,
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
@@ -580,6 +593,7 @@ class PathCalls:
         overwrite:   an existing file stays readable until the new one is complete.
         hidden:      the path does not exist until the file is complete. Official masters do not support this.
         length_bytes:  exactly so many will be written; a small file then needs half as many commits.
+        linked:      the content will come from `link`; needs `length_bytes`.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
         """
         from pyalluxio.client.file_writer import AsyncFileWriter
@@ -607,6 +621,8 @@ class PathCalls:
         )
         if length_bytes is not None:
             wanted.lengthBytes = length_bytes
+        if linked:
+            wanted.withAllBlocks = True
         async with self._naming_files_on_the_way(path):
             try:
                 file = await NewFile.create(self._context, path, wanted)

@@ -68,7 +68,7 @@ from pyalluxio.worker.persist import Persister
 from pyalluxio.worker.pins import PinList
 from pyalluxio.worker.read_stream import ReadStreams
 from pyalluxio.worker.reporting import Reporting
-from pyalluxio.worker.service import SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.status import WorkerStatus
@@ -210,6 +210,7 @@ async def _serve(conf: Configuration) -> None:
         own_handlers = [
             *handlers_of(SERVICE, service),
             *handlers_of(SMALL_BLOCKS, service),
+            *handlers_of(BLOCK_LINKS, service),
             *handlers_of(process_service.SERVICE, process),
             *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
         ]

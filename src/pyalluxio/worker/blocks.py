@@ -200,6 +200,24 @@ class BlockFiles:
             raise failed(error, path) from error
         return path
 
+    def link(self, source_path: str, path: str, length: int) -> bool:
+        """Replace the empty file of a pinned block by a hard link; False if the file system cannot do that."""
+        linked = f"{path}.link"
+        try:
+            os.link(source_path, linked, follow_symlinks=False)
+        except OSError:
+            return False
+        try:
+            if os.lstat(linked).st_size != length:
+                return False  # the copy reports it
+            os.chmod(linked, self._permissions | PINNED_BIT)
+            os.rename(linked, path)
+        except OSError as error:
+            raise failed(error, path) from error
+        finally:
+            self._unlink(linked)
+        return True
+
     def commit(self, location: Location, session_id: SessionId, block_id: BlockId, length_max: int) -> int:
         """Return the length of a written file, and give it its block name unless it is longer than `length_max`."""
         path = self.temporary_path(location, session_id, block_id)
@@ -249,9 +267,11 @@ class BlockFiles:
             log.warning("Block %d may be evicted after a restart, though it may be the only copy: %s", block_id, error)
 
     def unpin(self, location: Location, block_id: BlockId) -> None:
-        """Remove the mark of a writer's pin from a committed block."""
+        """Remove the mark of a writer's pin from a committed block, unless a linked one shares it."""
+        path = self.block_path(location, block_id)
         try:
-            os.chmod(self.block_path(location, block_id), self._permissions)
+            if os.stat(path).st_nlink == 1:
+                os.chmod(path, self._permissions)
         except FileNotFoundError:
             return  # `storage_check` detects that
         except OSError as error:

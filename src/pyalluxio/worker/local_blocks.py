@@ -298,6 +298,28 @@ class LocalBlocks:
             with suppress(Unavailable):  # the disk failed meanwhile
                 self.store.commit(block.session_id, block.block_id, length)
 
+    async def link(self, session_id: SessionId, block_id: BlockId, source_id: BlockId, length: int) -> CommittedBlock:
+        """Commit a pinned block with the content of another one: a second name of its file, or on another disk a copy.
+
+        Both count towards the quota, since either may be deleted first.
+
+        Raises:   BlockDoesNotExist: the source, with that length.  Those of `create`.
+        """
+        source = self.store.lock(source_id)
+        try:
+            if source is None or source.length_bytes != length:
+                raise BlockDoesNotExist(f"Block {source_id} of {length} bytes is not on this worker.")
+            path = await self.create(session_id, block_id, length, medium=source.location.medium, pin=True)
+            disk = self._disks[self._temporary(session_id, block_id).location]
+            source_path = self.files.block_path(source.location, source_id)
+            if not await disk.change(self.files.link, source_path, path, length):
+                await _copy(self._disks[source.location], source_path, disk, path, length)
+            return await self.commit(session_id, block_id)
+        finally:
+            self.end_session(session_id)
+            if source is not None:
+                self.unlock(source)
+
     def abort(self, session_id: SessionId, block_id: BlockId) -> None:
         """Discard a block being written."""
         self._discard(self.store.abort(session_id, block_id))

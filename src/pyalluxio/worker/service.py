@@ -20,6 +20,7 @@ from pyalluxio.worker.stream_calls import MIGRATE, check_block_id
 from pyalluxio.worker.write_stream import WriteStreams
 
 SERVICE = stream_calls.SERVICE
+BLOCK_LINKS = small_blocks.BLOCK_LINKS
 SMALL_BLOCKS = small_blocks.SMALL_BLOCKS
 
 
@@ -32,6 +33,7 @@ class BlockWorkerService:
     write_block: Callable[..., Any]
     get_block: Callable[..., Any]
     put_block: Callable[..., Any]
+    link_block: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
     cache: Callable[..., Any]
@@ -55,6 +57,7 @@ class BlockWorkerService:
         self.write_block = writes.write_block
         self.get_block = reads.get_block
         self.put_block = writes.put_block
+        self.link_block = writes.link_block
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block
         self.cache = cache_requests.cache

@@ -16,6 +16,7 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, NotFo
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.local_blocks import BlockWriter, LocalBlocks
@@ -35,7 +36,7 @@ CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
 
 
 class WriteStreams:
-    """Handles WriteBlock and PutBlock."""
+    """Handles WriteBlock, PutBlock and LinkBlock."""
 
     def __init__(
         self,
@@ -94,6 +95,17 @@ class WriteStreams:
             self._metrics.active_writes -= 1
             await target.discard()
         return PutBlockResponse()
+
+    async def link_block(self, request: Any, call: Any) -> Any:
+        """Commit a block with the content of another one."""
+        for block_id in (request.id, request.sourceId):
+            check_block_id(block_id, "LinkBlock")
+        block_id = BlockId(request.id)
+        block = self._blocks.store.committed(block_id)  # if the call is repeated
+        if block is None or block.length_bytes != request.length:
+            block = await self._blocks.link(new_session(), block_id, BlockId(request.sourceId), request.length)
+        await self._commit(block)
+        return LinkBlockResponse()
 
     async def _open(self, command: Any) -> NewBlock | _UfsFile | _FallbackBlock:
         if command.type == pb.UFS_FILE:

@@ -23,7 +23,7 @@ from pyalluxio.worker.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.read_stream import ReadStreams
-from pyalluxio.worker.service import SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
@@ -189,7 +189,8 @@ async def running_worker(
         ShortCircuit(blocks, commit, metrics),
         caching,
     )
-    handlers, links, mistakes = [*handlers_of(SERVICE, service), *handlers_of(SMALL_BLOCKS, service)], [], []
+    handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
+    links, mistakes = [], []
     if is_lent:
         lender, ends = Lender(handlers, service.reads, service.writes, mistakes.append), socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]

@@ -31,6 +31,7 @@ class CompleteFileRequest(Struct):
     """`persistence_wait_ms` is None unless the request asks for asynchronous persistence.
 
     file_id  the file that the caller writes; None completes whatever is at the path
+    xattr    is added to the file's extended attributes
     """
 
     path: str
@@ -39,6 +40,7 @@ class CompleteFileRequest(Struct):
     content_hash: str | None = None
     operation_id: OperationId | None = None
     file_id: int | None = None
+    xattr: dict[str, bytes] | None = None
 
 
 def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, ...]:
@@ -75,7 +77,8 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
             full = inode.block_size_bytes
             context.emit(BlockInfoEntry(block, min(full, length - number * full) if length >= 0 else UNKNOWN_LENGTH))
     write_through.forget_published(context, inode)
-    has_etag = is_persisted and bool(request.content_hash)
+    xattr = {ETAG: request.content_hash.encode()} if is_persisted and request.content_hash else {}
+    xattr |= request.xattr or {}
     context.emit(
         UpdateInodeEntry(
             id=inode.id,
@@ -84,8 +87,8 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
             last_modification_time_ms=context.now_ms,
             last_access_time_ms=context.now_ms,
             overwrite_modification_time=True,
-            xattr={ETAG: (request.content_hash or "").encode()} if has_etag else None,
-            xattr_update_strategy=XAttrStrategy.UNION_REPLACE if has_etag else None,
+            xattr=xattr or None,
+            xattr_update_strategy=XAttrStrategy.UNION_REPLACE if xattr else None,
             operation_id=request.operation_id,
         )
     )

@@ -1,31 +1,37 @@
 """createFile for a writer that knows its length: the file gets its only block, and that block's length, at once.
 
 The writer then needs no call for a block id, and the worker's commit no journal entry. The writer completes the file
-only after a worker has acknowledged the block.
+only after a worker has acknowledged the block. A writer that links the blocks of other files gets all of them this way.
 """
 
 from __future__ import annotations
 
 from pyalluxio.ids import block_id, container_id
-from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry, OperationId
+from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry, OperationId, UpdateInodeFileEntry
 from pyalluxio.master.ops import create_file
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
+from pyalluxio.master.ops.load_metadata import block_lengths
 from pyalluxio.master.state import features, operation_ids
 
 # Combined with a block id, it records among the recent operations that the block was added in this way.
 _MARK = OperationId(0x536D_616C_6C46_696C, 0)
+# Their entries take one step of the event loop. A multipart upload has at most this many parts.
+BLOCKS_AT_ONCE_MAX = 10_000
 
 
-def run(context: OpContext, request: CreateFileRequest, length_bytes: int) -> tuple[FileInfo, int | None]:
-    """Create a file that needs nothing of the under storage; return its status, and its block if it got one.
+def run(
+    context: OpContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool = False
+) -> tuple[FileInfo, int | None]:
+    """Create a file that needs nothing of the under storage; return its status, and its first block if it got any.
 
     Raises:  like `create_file.run`.
     """
     is_repeated = context.is_done(request.operation_id)
     info = create_file.run(context, request)
-    if request.operation_id is None or not 0 < length_bytes < request.block_size_bytes:
+    length_max = BLOCKS_AT_ONCE_MAX * request.block_size_bytes if all_blocks else request.block_size_bytes - 1
+    if request.operation_id is None or not 0 < length_bytes <= length_max:
         return info, None
     block = block_id(container_id(info.file_id), 0)
     with_block = operation_ids.with_block(request.operation_id, block)
@@ -33,8 +39,13 @@ def run(context: OpContext, request: CreateFileRequest, length_bytes: int) -> tu
         return info, block if context.is_done(with_block) else None
     if not features.is_on(context.tx, features.Feature.SMALL_FILES):
         return info, None
-    context.emit(NewBlockEntry(info.file_id))
-    context.emit(BlockInfoEntry(block, length_bytes))
+    lengths = block_lengths(length_bytes, request.block_size_bytes)
+    if len(lengths) == 1:
+        context.emit(NewBlockEntry(info.file_id))
+    else:
+        context.emit(UpdateInodeFileEntry(id=info.file_id, set_blocks=tuple(range(block, block + len(lengths)))))
+    for number, length in enumerate(lengths):
+        context.emit(BlockInfoEntry(block + number, length))
     context.remember(with_block, info.file_id)
     context.remember(operation_ids.with_block(_MARK, block), info.file_id)
     return info, block

@@ -95,6 +95,7 @@ def complete_file_request(message: Any) -> CompleteFileRequest:
         content_hash=options.contentHash if options.HasField("contentHash") else None,
         operation_id=operation_id_of(options.commonOptions),
         file_id=options.fileId if options.HasField("fileId") else None,
+        xattr=xattr_of(options) if options.xattr else None,
     )
 
 

@@ -76,7 +76,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
             info, block_id = await self._create_beside(call.user, wanted, request.options)
         else:
-            info, block_id = await self._create(call.user, wanted, request.options.lengthBytes)
+            info, block_id = await self._create(call.user, wanted, request.options)
         if wanted.overwrite and not is_only_here:
             self._master.published.overwrite(info.file_id)
             if not wanted.write_type.is_through:
@@ -85,11 +85,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._metadata.absent.forget(wanted.path)
         return messages.CreateFilePResponse(fileInfo=file_info_message(info), knowsFileIds=True, onlyBlockId=block_id)
 
-    async def _create(self, user: str, wanted: CreateFileRequest, length_bytes: int) -> tuple[FileInfo, int | None]:
-        """Create a file; return its status, and its only block if it has got one."""
+    async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
+        """Create a file; return its status, and its first block if it has got its blocks."""
+        length_bytes = options.lengthBytes
         if not length_bytes or may_need_storage(wanted):
             return await self._master.change(user, wanted), None
-        run = partial(create_small_file.run, request=wanted, length_bytes=length_bytes)
+        run = partial(
+            create_small_file.run, request=wanted, length_bytes=length_bytes, all_blocks=options.withAllBlocks
+        )
         return await self._master.write(user, run, (wanted.path,))
 
     async def _create_beside(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
@@ -100,7 +103,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             with self._master.view(user) as context:
                 chosen = create_file.beside(context, wanted, number, renews=renews, is_hidden=is_hidden)
             try:
-                return await self._create(user, chosen, options.lengthBytes)
+                return await self._create(user, chosen, options)
             except FileAlreadyExists:
                 if chosen.path != wanted.path or chosen.overwrite or attempt == CREATIONS_MAX:
                     raise
@@ -169,7 +172,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
-        return messages.CompleteFilePResponse()
+        return messages.CompleteFilePResponse(tookXattr=True) if wanted.xattr else messages.CompleteFilePResponse()
 
     # --- moving and removing ---------------------------------------------------------------------------------------
 

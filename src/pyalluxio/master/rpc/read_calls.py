@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileDoesNotExist, InvalidPath
+from pyalluxio.errors import FileDoesNotExist, InvalidPath, Unknown
 from pyalluxio.master.namespace.consistency import Consistency
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
@@ -20,7 +20,7 @@ from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, get_status, list_status
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.rpc import file_requests as requests
-from pyalluxio.master.rpc import info_bytes
+from pyalluxio.master.rpc import info_bytes, key_pages
 from pyalluxio.master.rpc.file_messages import bits_of, file_info_message
 from pyalluxio.master.rpc.info_bytes import InfoBytes
 from pyalluxio.master.state.inode import Inode
@@ -177,6 +177,8 @@ class ReadCalls:
             yield message.take()
 
     async def list_status_partial(self, request: Any, call: Call) -> Any:
+        if request.options.HasField("keys"):
+            return await self._list_keys(paths.parse(request.path), request.options.keys, request.options.options, call)
         wanted = requests.partial_list_request(request)
         await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
         with self._master.view(call.user) as context:
@@ -186,6 +188,24 @@ class ReadCalls:
             isTruncated=found.is_truncated,
             fileCount=found.file_count,
         )
+
+    async def _list_keys(self, path: str, keys: Any, options: Any, call: Call) -> Any:
+        """Return a page of keys. Only the first one compares metadata, if that is due.
+
+        Raises:   Unknown: the under storage did not answer. A listing without its keys would look complete.
+        """
+        request = key_pages.request_of(path, keys, recursive=options.recursive)
+        wanted = requests.metadata_wanted(options.commonOptions)
+        if request.recursive and not request.after:
+            await self._metadata.access(path, wanted, Descendants.ALL)
+        if request.after:
+            options.commonOptions.syncIntervalMs = -1
+        unanswered = await self._prepare_listing(path, False, options, call)
+        loading = None if options.loadMetadataType == NEVER else wanted
+        found = await key_pages.page(self._master, self._metadata, call.user, request, loading)
+        if reasons := [*unanswered, *wanted.unanswered]:
+            raise Unknown(f'"{path}" cannot be listed completely: {reasons[0][:REASON_MAX]}')
+        return messages.ListStatusPartialPResponse(keys=key_pages.message_of(found, keys))
 
     async def _prepare_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
         """Compare or load the metadata of a listing if due; return the reasons for failures."""

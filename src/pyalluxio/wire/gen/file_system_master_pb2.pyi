@@ -1,6 +1,7 @@
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
 from pyalluxio.wire.gen import fscommon_pb2 as _fscommon_pb2
 from pyalluxio.wire.gen import journal_file_pb2 as _journal_file_pb2
+from pyalluxio.wire.gen import key_listing_pb2 as _key_listing_pb2
 from pyalluxio.wire.gen import publication_pb2 as _publication_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -205,22 +206,33 @@ class ExistsPResponse(_message.Message):
     def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("tookXattr",)
+    TOOKXATTR_FIELD_NUMBER: _ClassVar[int]
+    tookXattr: bool
+    def __init__(self, tookXattr: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
-    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId")
+    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr")
+    class XattrEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     UFSLENGTH_FIELD_NUMBER: _ClassVar[int]
     ASYNCPERSISTOPTIONS_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
+    XATTR_FIELD_NUMBER: _ClassVar[int]
     ufsLength: int
     asyncPersistOptions: ScheduleAsyncPersistencePOptions
     commonOptions: FileSystemMasterCommonPOptions
     contentHash: str
     fileId: int
-    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ...) -> None: ...
+    xattr: _containers.ScalarMap[str, bytes]
+    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class CompleteFilePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -294,7 +306,7 @@ class CreateFilePResponse(_message.Message):
     def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -321,6 +333,7 @@ class CreateFilePOptions(_message.Message):
     RENEWSWHILEOPEN_FIELD_NUMBER: _ClassVar[int]
     HIDDENUNTILCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     LENGTHBYTES_FIELD_NUMBER: _ClassVar[int]
+    WITHALLBLOCKS_FIELD_NUMBER: _ClassVar[int]
     blockSizeBytes: int
     recursive: bool
     mode: _common_pb2.PMode
@@ -340,7 +353,8 @@ class CreateFilePOptions(_message.Message):
     renewsWhileOpen: bool
     hiddenUntilComplete: bool
     lengthBytes: int
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ...) -> None: ...
+    withAllBlocks: bool
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -523,30 +537,34 @@ class ListStatusPartialPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[ListStatusPartialPOptions, _Mapping]] = ...) -> None: ...
 
 class ListStatusPartialPOptions(_message.Message):
-    __slots__ = ("options", "offsetId", "startAfter", "offsetCount", "batchSize", "prefix")
+    __slots__ = ("options", "offsetId", "startAfter", "offsetCount", "batchSize", "prefix", "keys")
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     OFFSETID_FIELD_NUMBER: _ClassVar[int]
     STARTAFTER_FIELD_NUMBER: _ClassVar[int]
     OFFSETCOUNT_FIELD_NUMBER: _ClassVar[int]
     BATCHSIZE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
     options: ListStatusPOptions
     offsetId: int
     startAfter: str
     offsetCount: int
     batchSize: int
     prefix: str
-    def __init__(self, options: _Optional[_Union[ListStatusPOptions, _Mapping]] = ..., offsetId: _Optional[int] = ..., startAfter: _Optional[str] = ..., offsetCount: _Optional[int] = ..., batchSize: _Optional[int] = ..., prefix: _Optional[str] = ...) -> None: ...
+    keys: _key_listing_pb2.Wanted
+    def __init__(self, options: _Optional[_Union[ListStatusPOptions, _Mapping]] = ..., offsetId: _Optional[int] = ..., startAfter: _Optional[str] = ..., offsetCount: _Optional[int] = ..., batchSize: _Optional[int] = ..., prefix: _Optional[str] = ..., keys: _Optional[_Union[_key_listing_pb2.Wanted, _Mapping]] = ...) -> None: ...
 
 class ListStatusPartialPResponse(_message.Message):
-    __slots__ = ("fileInfos", "isTruncated", "fileCount")
+    __slots__ = ("fileInfos", "isTruncated", "fileCount", "keys")
     FILEINFOS_FIELD_NUMBER: _ClassVar[int]
     ISTRUNCATED_FIELD_NUMBER: _ClassVar[int]
     FILECOUNT_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
     fileInfos: _containers.RepeatedCompositeFieldContainer[FileInfo]
     isTruncated: bool
     fileCount: int
-    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., isTruncated: _Optional[bool] = ..., fileCount: _Optional[int] = ...) -> None: ...
+    keys: _key_listing_pb2.Page
+    def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., isTruncated: _Optional[bool] = ..., fileCount: _Optional[int] = ..., keys: _Optional[_Union[_key_listing_pb2.Page, _Mapping]] = ...) -> None: ...
 
 class LoadMetadataPOptions(_message.Message):
     __slots__ = ("recursive", "createAncestors", "loadDescendantType", "commonOptions", "loadType")

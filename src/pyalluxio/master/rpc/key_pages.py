@@ -1,0 +1,79 @@
+"""Answers a ListStatusPartial that asks for keys. Directories are loaded as the listing reaches them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.errors import InvalidArgument
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import list_keys
+from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
+from pyalluxio.wire.gen import key_listing_pb2
+
+
+def request_of(path: str, keys: Any, *, recursive: bool) -> KeysRequest:
+    """Read the request. Raises InvalidArgument."""
+    if keys.count < 1 or "/" in keys.prefix or max(len(keys.prefix), len(keys.after)) > paths.CHARACTERS_MAX:
+        raise InvalidArgument(
+            f"A listing of keys needs a count of 1 or more, a prefix without a slash, and positions of up to "
+            f"{paths.CHARACTERS_MAX} characters; it has the count {keys.count} and the prefix {keys.prefix[:50]!r}."
+        )
+    return KeysRequest(path, keys.prefix, keys.after, keys.count, recursive)
+
+
+async def page(
+    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted | None
+) -> KeyPage:
+    """Return a page, which ends at the first directory that had to be loaded.
+
+    wanted  None: nothing is loaded
+
+    Raises:  like `list_keys.page`.
+    """
+    if wanted is not None and request.recursive:
+        await _load_way(master, metadata, user, request, wanted)
+    with master.view(user) as context:
+        found = list_keys.page(context, request, stops_at_unloaded=wanted is not None)
+    if found.unloaded is not None and wanted is not None:
+        below = paths.join(request.path, found.unloaded.removesuffix("/"))
+        await metadata.load_children(below, wanted, recursive=False, always=False)
+        with master.view(user) as context:
+            directory = list_keys.directory_at(context, request.path, found.unloaded)
+        if directory is not None:
+            found.entries.append((found.unloaded, directory))
+    return found
+
+
+async def _load_way(
+    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted
+) -> None:
+    """Load the directories in which a page begins: a client may begin after any key."""
+    at = ""
+    for name in request.after.split("/")[:-1]:
+        at += f"{name}/"
+        with master.view(user) as context:
+            directory = list_keys.directory_at(context, request.path, at)
+        if directory is None:
+            return
+        if not directory.direct_children_loaded:
+            await metadata.load_children(paths.join(request.path, at[:-1]), wanted, recursive=False, always=False)
+
+
+def message_of(found: KeyPage, keys: Any) -> Any:
+    """Return the page for the wire, with the attributes that `keys` names."""
+    inodes = [inode for _, inode in found.entries]
+    of_file, of_directory = keys.fileAttribute, keys.directoryAttribute
+    return key_listing_pb2.Page(
+        positions=[position for position, _ in found.entries],
+        ids=[inode.id for inode in inodes],
+        lengths=[inode.child_count if inode.is_directory else inode.length_bytes for inode in inodes],
+        modifiedMs=[inode.last_modified_ms for inode in inodes],
+        owners=[inode.acl.owner for inode in inodes],
+        attributes=[
+            inode.xattr.get(of_directory if inode.is_directory else of_file, b"") if inode.xattr else b""
+            for inode in inodes
+        ],
+        next=found.next,
+    )

@@ -1,0 +1,39 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable
+from typing import ClassVar as _ClassVar, Optional as _Optional
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Wanted(_message.Message):
+    __slots__ = ("prefix", "after", "count", "fileAttribute", "directoryAttribute")
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    FILEATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORYATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    prefix: str
+    after: str
+    count: int
+    fileAttribute: str
+    directoryAttribute: str
+    def __init__(self, prefix: _Optional[str] = ..., after: _Optional[str] = ..., count: _Optional[int] = ..., fileAttribute: _Optional[str] = ..., directoryAttribute: _Optional[str] = ...) -> None: ...
+
+class Page(_message.Message):
+    __slots__ = ("positions", "ids", "lengths", "modifiedMs", "owners", "attributes", "next")
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    MODIFIEDMS_FIELD_NUMBER: _ClassVar[int]
+    OWNERS_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
+    positions: _containers.RepeatedScalarFieldContainer[str]
+    ids: _containers.RepeatedScalarFieldContainer[int]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    modifiedMs: _containers.RepeatedScalarFieldContainer[int]
+    owners: _containers.RepeatedScalarFieldContainer[str]
+    attributes: _containers.RepeatedScalarFieldContainer[bytes]
+    next: str
+    def __init__(self, positions: _Optional[_Iterable[str]] = ..., ids: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., modifiedMs: _Optional[_Iterable[int]] = ..., owners: _Optional[_Iterable[str]] = ..., attributes: _Optional[_Iterable[bytes]] = ..., next: _Optional[str] = ...) -> None: ...

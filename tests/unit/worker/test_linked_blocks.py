@@ -1,0 +1,48 @@
+"""A block with the content of another one."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.errors import BlockDoesNotExist, OutOfSpace
+from pyalluxio.ids import file_id_of_block
+from tests.unit.worker.test_local_blocks import WRITER, A, C, get, open_at, put
+
+
+@pytest.mark.parametrize("has_links", [True, False])
+async def test_it_outlives_its_source_and_stays_pinned(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_links: bool
+) -> None:
+    """The pin is a bit of the shared file. Without it, a restarted worker could evict the only copy."""
+
+    def refuse(*_: object, **__: object) -> None:
+        raise OSError(errno.EXDEV, "another file system")
+
+    if not has_links:
+        monkeypatch.setattr(os, "link", refuse)
+    blocks = open_at(tmp_path)
+    await put(blocks, A, b"hello")
+    await blocks.link(WRITER, C, A, 5)
+    assert (tmp_path / "alluxioworker" / str(C)).stat().st_nlink == 1 + has_links
+    blocks.release_creation_pins([file_id_of_block(A)])
+    await blocks.remove(A)
+    blocks.close()
+    blocks = open_at(tmp_path)
+    assert await get(blocks, C) == b"hello" and blocks.store.has_creation_pin(C)
+
+
+async def test_a_refused_link_leaves_nothing_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The source must not be evicted for its own link, and must be removable afterwards."""
+    monkeypatch.setattr("pyalluxio.worker.local_blocks.ROOM_TIMEOUT_S", 0.0)
+    blocks = open_at(tmp_path, capacity=8)
+    await put(blocks, A, b"hello")
+    with pytest.raises(BlockDoesNotExist):
+        await blocks.link(WRITER, C, A, 4)
+    with pytest.raises(OutOfSpace):
+        await blocks.link(WRITER, C, A, 5)
+    assert await get(blocks, A) == b"hello" and blocks.store.temporary(C) is None
+    assert await blocks.remove(A, timeout_s=5)
