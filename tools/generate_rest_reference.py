@@ -89,7 +89,7 @@ NOT_ANSWERED = {
     "`POST /api/v1/master/logLevel`, `/api/v1/worker/logLevel`": "`alluxio conf log`, which authenticates the user",
     "`/api/v1/worker/webui_blockinfo`": "`alluxio fs stat`, `alluxio fsadmin getBlockInfo`",
     "`/stacks`, `/jmx`": "`alluxio info collect` has the stacks, `/metrics` the numbers",
-    "port 39999 (proxy), 20002 and 30003 (jobs)": "these processes do not exist; use the clients",
+    "ports 20002 and 30003 (jobs)": "these processes do not exist; use the clients",
 }
 
 

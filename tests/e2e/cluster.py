@@ -27,11 +27,13 @@ PROCESSES = "alluxio.worker.serving.processes"
 WORKER_PROCESSES = os.environ.get("PYALLUXIO_WORKER_PROCESSES", "1")
 
 
-def alluxio(*words: str | Path, overrides: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+def alluxio(
+    *words: str | Path, overrides: Mapping[str, str] | None = None, variables: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[str]:
     """Run the program as a user does; `overrides` reach it as properties, not as words of its command line."""
     return subprocess.run(
         [sys.executable, "-P", "-m", "pyalluxio", *map(str, words)],
-        env=environment(overrides or {}),
+        env={**environment(overrides or {}), **(variables or {})},
         cwd="/",
         stdin=subprocess.DEVNULL,
         capture_output=True,

@@ -55,6 +55,7 @@ COMPUTED: dict[str, Callable[[Reader, Machine], str]] = {
     "alluxio.worker.network.netty.worker.threads": _threads(4, 2),
     "alluxio.worker.ramdisk.size": _memory_size,
     "alluxio.worker.rpc.executor.fjp.parallelism": _threads(8, 2),
+    "alluxio.proxy.processes": _threads(1, ceiling=4),
     "alluxio.worker.serving.processes": _threads(1, ceiling=4),
     "alluxio.worker.tieredstore.level0.dirs.path": _memory_folder,
 }

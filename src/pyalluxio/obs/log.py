@@ -7,6 +7,7 @@ sizes and the form: `level=INFO`, `level.<logger>=DEBUG`, `file.size.max=10MB`, 
 from __future__ import annotations
 
 import codecs
+import contextlib
 import json
 import logging
 import logging.handlers
@@ -149,6 +150,27 @@ def to_file(folder: Path, role: str, settings: Settings | None = None, secrets: 
     )
     _install(handler, settings, secrets)
     return path
+
+
+def share_file() -> None:
+    """In a fork: append to the parent's log file, and leave its rotation to the parent's `rotate_shared_file`."""
+    root = logging.getLogger()
+    for old in list(root.handlers):
+        if isinstance(old, logging.handlers.RotatingFileHandler):
+            new = logging.handlers.WatchedFileHandler(old.baseFilename, encoding="utf-8", delay=True)
+            new.setFormatter(old.formatter)
+            root.removeHandler(old)
+            root.addHandler(new)
+            old.close()
+
+
+def rotate_shared_file() -> None:
+    """Begin a new log file if forks have filled the current one."""
+    for handler in logging.getLogger().handlers:
+        if isinstance(handler, logging.handlers.RotatingFileHandler):
+            with contextlib.suppress(OSError):  # it does not exist yet, or the next line reports the fault
+                if 0 < handler.maxBytes <= Path(handler.baseFilename).stat().st_size:
+                    handler.doRollover()
 
 
 def to_standard_error() -> None:

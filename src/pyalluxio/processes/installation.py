@@ -1,4 +1,4 @@
-"""The master and the worker that this installation's `conf/` describes, as processes of this host."""
+"""The master, the worker and the proxy that this installation's `conf/` describes, as processes of this host."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.conf import is_secret
 from pyalluxio.conf.addresses import own_host, own_machine
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.processes import proxy_address
 from pyalluxio.processes.local_process import LocalProcess
 from pyalluxio.processes.starting import Port
 from pyalluxio.wire.tls import ENABLED as TLS_ENABLED
@@ -27,6 +28,7 @@ LISTENS = {
         ("alluxio.worker.bind.host", "alluxio.worker.rpc.port"),
         ("alluxio.worker.web.bind.host", "alluxio.worker.web.port"),
     ],
+    "proxy": [(proxy_address.BIND_HOST, proxy_address.PORT)],
 }
 # A master serves without this one.
 JOB_BIND_HOST, JOB_PORT = "alluxio.job.master.bind.host", "alluxio.job.master.rpc.port"
@@ -35,7 +37,7 @@ EVERYWHERE = frozenset({"0.0.0.0", "::"})
 
 
 def process_of(role: str, conf: Configuration, overrides: Mapping[str, str]) -> LocalProcess:
-    """Return this installation's master or worker, running or not. ConfigurationError: see `require_home`."""
+    """Return a process of this installation, running or not. ConfigurationError: see `require_home`."""
     require_home(conf)
     return LocalProcess(
         role,
@@ -43,20 +45,19 @@ def process_of(role: str, conf: Configuration, overrides: Mapping[str, str]) -> 
         run=Path(conf.text("alluxio.work.dir")) / "run",
         logs=Path(conf.text("alluxio.logs.dir")),
         overrides=dict(overrides),
-        rpc=_rpc_of(role, conf),
+        rpc=address_of(role, conf),
         tls=Tls.named(conf.text_or_none),
     )
 
 
-def _rpc_of(role: str, conf: Configuration) -> str:
-    (bind_host, port), *_ = LISTENS[role]
-    host = conf.text(bind_host)
-    if conf.boolean(TLS_ENABLED):
+def address_of(role: str, conf: Configuration) -> str:
+    """Return the `host:port` at which a process answers health checks from this host."""
+    port = ports_of(role, conf)[0]
+    host = "127.0.0.1" if port.host in EVERYWHERE else port.host
+    if conf.boolean(TLS_ENABLED) and role != "proxy":
         # A certificate has the name by which others know this node.
         host = own_host(conf) if role == "master" else conf.text_or_none("alluxio.worker.hostname") or own_machine(conf)
-    elif host in EVERYWHERE:
-        host = "127.0.0.1"
-    return f"{host}:{conf.integer(port)}"
+    return f"{host}:{port.number}"
 
 
 def require_home(conf: Configuration) -> None:
@@ -73,6 +74,8 @@ def require_home(conf: Configuration) -> None:
 
 def ports_of(role: str, conf: Configuration) -> list[Port]:
     """Return the ports that a process of `role` will listen on."""
+    if role == "proxy":
+        return [Port(proxy_address.bind_host(conf), conf.integer(proxy_address.PORT), proxy_address.PORT)]
     return [Port(conf.text(host), conf.integer(port), port) for host, port in LISTENS[role]]
 
 

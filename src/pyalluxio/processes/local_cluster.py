@@ -6,6 +6,7 @@
     DIR/run/            process ids and ready files
     DIR/master1/        journal, metastore, logs
     DIR/worker1/        tier, logs
+    DIR/proxy/          logs, if `process start proxy` has added one
 
 The ports are chosen when the folder is made. Clients remember them, so a restart changes a port only if another process
 uses it, or the user asks for another. The journal's port never changes, since it is part of the journal. The ports of
@@ -179,6 +180,19 @@ class LocalCluster:
             environ=self.environment_of(),
             stopping=self._stopping,
             rpc=member.address("rpc"),
+            tls=Tls.named(self.overrides.get),
+        )
+
+    def proxy(self, overrides: Mapping[str, str] = MappingProxyType({}), address: str = "") -> LocalProcess:
+        """Return the proxy, which is not a member: it is started by itself, and stopped with the cluster."""
+        home = self.folder / "proxy"
+        return LocalProcess(
+            "proxy",
+            "proxy",
+            run=self.folder / "run",
+            logs=home / "logs",
+            overrides={**overrides, "alluxio.work.dir": str(home), "alluxio.logs.dir": str(home / "logs")},
+            rpc=address,
             tls=Tls.named(self.overrides.get),
         )
 

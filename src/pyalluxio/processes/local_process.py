@@ -46,9 +46,9 @@ class WasRemoved(StartFailed):
 
 @dataclass(slots=True)
 class LocalProcess:
-    """A master or a worker of this host, running or not.
+    """A master, a worker or a proxy of this host, running or not.
 
-    role       "master" or "worker"
+    role       "master", "worker" or "proxy"
     name       of its files; several workers of one folder have several names
     run, logs  folders of its files and of its output
     overrides  its properties

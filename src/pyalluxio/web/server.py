@@ -42,6 +42,7 @@ class WebServer:
     def __init__(self, application: Any, listener: socket.socket, tls: Tls | None = None) -> None:
         config = uvicorn.Config(
             application,
+            http="h11",  # it limits the size of a request's head, unlike the faster parser of the proxy
             log_config=None,
             access_log=False,
             lifespan="off",

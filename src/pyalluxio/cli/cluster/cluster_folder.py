@@ -32,7 +32,7 @@ def selected(target: str, folder: Path | None) -> LocalCluster | None:
         if cluster is None:
             raise ConfigurationError(f"{folder} holds no local cluster: name its folder with --dir.")
         return cluster
-    cluster = in_force()
+    cluster = None if target == "proxy" else in_force()  # a proxy can be added to a local cluster
     if cluster is not None and target not in WHOLE_TARGETS:
         require_none(f"is started and stopped as a whole: use `local` instead of `{target}`")
     return cluster

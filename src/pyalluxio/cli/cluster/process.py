@@ -26,6 +26,7 @@ from pyalluxio.processes import backup_source, installation, local_cluster, star
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S, LocalProcess, StartFailed
 from pyalluxio.processes.starting import Outcome
+from pyalluxio.proxy.access_keys import KEYS_FILE
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -35,9 +36,7 @@ group = LazyGroup(
     "Start, stop and show masters and workers, on this host or on all hosts.",
     {
         "restart": Place("pyalluxio.cli.cluster.process_restart:restart", "Stop processes and start them again"),
-        "run": Place(
-            "pyalluxio.cli.cluster.process_run:run", "Run a master or a worker in the foreground", hidden=True
-        ),
+        "run": Place("pyalluxio.cli.cluster.process_run:run", "Run a process in the foreground", hidden=True),
         "remove-worker": Place("pyalluxio.cli.cluster.remove_worker:remove_worker", "Take workers out of service"),
         "enable-worker": Place("pyalluxio.cli.cluster.remove_worker:enable_worker", "Put workers back into service"),
     },
@@ -80,6 +79,7 @@ def start(
     all              masters, then workers, on the hosts of conf/masters and conf/workers
     masters, workers one of the two groups
     master, worker   the process of this host, as conf/ says
+    proxy, proxies   the S3 and REST endpoint of this host, or of all; `all` starts none
     local            one master and one worker as conf/ says, or with any of --masters,
                      --workers, --dir, --json a whole cluster in one folder
     safe             the master of this host, and again whenever it ends, until Ctrl-C
@@ -88,6 +88,7 @@ def start(
     Examples:
       alluxio process start all
       alluxio process start master
+      alluxio process start proxy
       alluxio process start masters --journal-backup-file s3://bucket/alluxio-backup-2026-12-17-1797542361239.gz
       alluxio process start local --dir ./local --workers 2
       alluxio process start local --dir ./local --json -Dalluxio.user.block.size.bytes.default=8MB
@@ -135,8 +136,8 @@ def start(
 def start_installed(
     role: str, conf: Configuration, overrides: dict[str, str], started: list[Outcome], wait_s: float
 ) -> Outcome:
-    """Start this installation's master or worker, and report the result."""
-    process = installation.process_of(role, conf, overrides)
+    """Start a process of this installation, and report the result."""
+    process = process_of(role, conf, overrides)
     if role == "master":
         backup_source.check(conf, process, overrides)
     try:
@@ -154,8 +155,21 @@ def start_installed(
         report(f"Started the {role} process (pid {outcome.identity.pid}), logging to {process.logs}")
         if role == "master" and (reason := process_status.why_no_leader(str(outcome.facts["rpc"]), conf)):
             report(f"It serves as soon as there is a leader. {reason}")
+        if role == "proxy":
+            report(endpoint_of(str(outcome.facts["web"]), conf, is_encrypted=process.tls is not None))
         report(f"[ OK ] The {role} process is in a healthy state")
     return outcome
+
+
+def endpoint_of(address: str, conf: Configuration, *, is_encrypted: bool) -> str:
+    """Return how to use a proxy."""
+    url, keys = f"http{'s' * is_encrypted}://{address}", conf.text_or_none(KEYS_FILE)
+    if keys:
+        return f"S3 endpoint: {url}, with the access keys of {keys}"
+    return (
+        f"S3 endpoint: {url}, with your user name as the access key, and any secret. It serves only this host until "
+        f"{KEYS_FILE} is set."
+    )
 
 
 def prepare_installation(invocation: Invocation) -> None:
@@ -243,11 +257,13 @@ def stop(invocation: Invocation, target: str, soft: bool, folder: Path | None, t
 
         process_hosts.stop(invocation, target, soft, timeout)
         return
+    stopped: list[str] = []
     if cluster is not None:
-        stopped = [f"{name} (pid {identity.pid})" for name, identity in cluster.stop(soft=soft, timeout_s=timeout)]
+        if (identity := cluster.proxy().stop(soft=soft, timeout_s=timeout)) is not None:
+            stopped.append(f"proxy (pid {identity.pid})")
+        stopped += [f"{name} (pid {identity.pid})" for name, identity in cluster.stop(soft=soft, timeout_s=timeout)]
     else:
-        stopped = []
-        for role in ("worker", "master") if target == "local" else (target,):
+        for role in ("proxy", "worker", "master") if target == "local" else (target,):
             process = installed_process(invocation, role)
             identity = process.stop(soft=soft, timeout_s=timeout)
             if identity is not None:
@@ -292,8 +308,10 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
         if cluster is not None:
             processes = [cluster.process_of(member) for member in cluster.members]
         else:
-            roles = installation.ROLES if target == "local" else (target,)
+            roles = ("master", "worker") if target == "local" else (target,)
             processes = [installed_process(invocation, role) for role in roles]
+        if target == "local" and (proxy := running_proxy(invocation, cluster)) is not None:
+            processes.append(proxy)
         rows = [process_status.row_of(process, invocation.configuration()) for process in processes]
     show(form, rows, lambda: with_states([process_status.table_of(rows)]))
     if any(row["health"] != "healthy" for row in rows):
@@ -311,4 +329,18 @@ def check(invocation: Invocation, role: str) -> None:
 
 
 def installed_process(invocation: Invocation, role: str) -> LocalProcess:
-    return installation.process_of(role, invocation.configuration(role), invocation.overrides)
+    return process_of(role, invocation.configuration(role), invocation.overrides)
+
+
+def process_of(role: str, conf: Configuration, overrides: dict[str, str]) -> LocalProcess:
+    """Return a process of this installation; a proxy belongs to the local cluster that is in force, if any."""
+    cluster = cluster_folder.in_force() if role == "proxy" else None
+    if cluster is None:
+        return installation.process_of(role, conf, overrides)
+    return cluster.proxy(overrides, installation.address_of(role, conf))
+
+
+def running_proxy(invocation: Invocation, cluster: LocalCluster | None) -> LocalProcess | None:
+    """Return the proxy of a local cluster or this installation; None if it does not run, which is not a fault."""
+    proxy = installed_process(invocation, "proxy") if cluster is None else cluster.proxy()
+    return None if proxy.running() is None else proxy

@@ -117,9 +117,12 @@ def row_of(result: Result) -> dict[str, object]:
 def hosts_of(invocation: Invocation, target: str) -> list[tuple[str, Sequence[Host]]]:
     """Return each role of a target with its hosts, in the order of starting. ConfigurationError: a wrong host file.
 
-    `all` may be masters only, if the workers are elsewhere or not installed yet.
+    `all` may be masters only, if the workers are elsewhere or not installed yet. As in 2.9, `proxies` are on all hosts.
     """
     conf = invocation.configuration()
+    if target == "proxies":
+        both = [*host_files.read(conf, "masters"), *host_files.read(conf, "workers", may_be_empty=True)]
+        return [("proxy", list({host.name: host for host in both}.values()))]
     return [
         (role, host_files.read(conf, group, may_be_empty=target == "all" and role == "worker"))
         for role, group in STEPS[target]

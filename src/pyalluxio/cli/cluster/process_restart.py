@@ -48,7 +48,8 @@ def restart(invocation: Invocation, target: str, rolling: bool, wait: str, timeo
     """
     if rolling and target not in ("masters", "workers"):
         raise click.UsageError("--rolling belongs to `process restart masters` and `process restart workers`.")
-    cluster_folder.require_none("is restarted by `process stop local` and `process start local`")
+    if target != "proxy":
+        cluster_folder.require_none("is restarted by `process stop local` and `process start local`")
     if rolling and target == "masters":
         restart_masters_one_by_one(invocation, timeout)
     elif rolling:

@@ -1,4 +1,4 @@
-"""`alluxio process run`: run a master or a worker in the foreground; `process start` starts this."""
+"""`alluxio process run`: run a master, a worker or a proxy in the foreground; `process start` starts this."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ GC_THRESHOLD = (10_000, 20, 20)
 @click.argument("role", type=click.Choice(installation.ROLES))
 @click.pass_obj
 def run(invocation: Invocation, role: str) -> NoReturn:
-    """Run a master or a worker in the foreground: for service managers and containers.
+    """Run a master, a worker or a proxy in the foreground: for service managers and containers.
 
     \b
     Example:

@@ -8,9 +8,9 @@ import click
 
 from pyalluxio.errors import Unimplemented
 
-LOCAL_TARGETS = ("master", "worker", "local")
+LOCAL_TARGETS = ("master", "worker", "proxy", "local")
 # Those of the hosts that conf/masters and conf/workers list.
-GROUP_TARGETS = ("masters", "workers", "all")
+GROUP_TARGETS = ("masters", "workers", "proxies", "all")
 # Only `process start` has it.
 SAFE = "safe"
 # Processes of Alluxio 2.9 that are not needed here, by their names in both of its command lines, and why.
@@ -20,11 +20,10 @@ NOT_NEEDED = {
 }
 # Processes that do not exist here, and why.
 MISSING = {
-    "proxy": "no proxy: programs use the Python client, fsspec, or the Java client of Alluxio 2.9",
     "logserver": "no log server: it stores events of Java's log4j; `alluxio info collect` gathers all logs",
     "secondary_master": "no secondary master: start several masters, which replicate the journal",
 }
-PLURALS = {"job_masters": "job_master", "job_workers": "job_worker", "proxies": "proxy"}
+PLURALS = {"job_masters": "job_master", "job_workers": "job_worker"}
 
 
 class Target(click.Choice[str]):
@@ -45,7 +44,7 @@ class Target(click.Choice[str]):
         return str(super().convert(value, param, ctx))
 
 
-METAVAR = "[all|masters|workers|master|worker|local]"
+METAVAR = "[all|masters|workers|proxies|master|worker|proxy|local]"
 target_argument = click.argument("target", type=Target(), metavar=METAVAR)
 start_argument = click.argument("target", type=Target(SAFE), metavar=f"{METAVAR[:-1]}|{SAFE}]")
 target_or_local = click.argument("target", required=False, default="local", type=Target(), metavar=METAVAR)

@@ -63,7 +63,7 @@ def start(
     if formats:
         _run(invocation, ["init", "format"])
     # For several processes -w changes nothing: `process start` waits until they serve.
-    if wait and target in ("master", "worker"):
+    if wait and target in ("master", "worker", "proxy"):
         return _run(invocation, ["process", "run", target])
     options = ["--async"] if at_once else []
     if backup is not None:

@@ -43,5 +43,9 @@ def require(role: str, conf: Configuration) -> None:
 def _require_own(role: str, conf: Configuration) -> None:
     if role == "master":
         Tls.of_server(conf, own_host(conf), split(own_journal_address(conf))[0])
+    elif role == "proxy":
+        from pyalluxio.processes.proxy_service import Plan
+
+        Plan.of(conf)
     else:
         Tls.of_server(conf, conf.text_or_none("alluxio.worker.hostname") or own_machine(conf))

@@ -1,0 +1,160 @@
+"""The proxy process. With several serving processes, this one only starts them, and replaces those that end.
+
+Each has a listener of its own on the same port, and the kernel spreads connections among them. This process keeps all
+listeners open, so the connections of a process that has crashed wait for its successor. The serving processes are
+forks, which is safe because this one has no thread and no connection; they share the memory of the imported modules.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import logging
+import os
+import resource
+import secrets
+import signal
+import socket
+import time
+from collections.abc import Sequence
+from typing import NoReturn
+
+import uvloop
+
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import ConfigurationError, Unavailable
+from pyalluxio.obs import log as logs
+from pyalluxio.processes import installation, proc, proxy_address, proxy_service, ready
+from pyalluxio.processes.freed_memory import keep_freed_memory
+from pyalluxio.processes.proxy_address import BIND_HOST, PORT
+from pyalluxio.processes.proxy_service import Place, Plan
+from pyalluxio.proxy.access_keys import KEYS_FILE
+from pyalluxio.proxy.connections import STOP_GRACE_S
+
+log = logging.getLogger(__name__)
+
+BACKLOG = 1024
+# Serving processes that end more often than this end the proxy, so that its service manager notices.
+ENDS_MAX, ENDS_WITHIN_S = 10, 60.0
+END_WITHIN_S = STOP_GRACE_S + 30.0
+OPEN_FILES_WANTED = 65_536
+_STOPS = {signal.SIGTERM, signal.SIGINT}
+_PR_SET_PDEATHSIG = 1
+
+
+def run(conf: Configuration) -> int:
+    """Serve until SIGTERM or SIGINT; return the exit code. Raises ConfigurationError."""
+    plan = Plan.of(conf)
+    host = proxy_address.bind_host(conf)
+    listeners = _listen(host, conf.integer(PORT), plan.process_count)
+    name, now_ms = secrets.token_hex(8), time.time_ns() // 1_000_000
+    places = [Place(number, listener, name, now_ms) for number, listener in enumerate(listeners)]
+    port = listeners[0].getsockname()[1]
+    _allow_open_files()
+    keep_freed_memory()
+    logging.getLogger("uvicorn.error").setLevel(logging.CRITICAL)  # the application logs its own failures
+
+    def announce() -> None:
+        who = "all local users" if plan.keys is None else f"{len(plan.keys)} access keys"
+        log.info("The proxy serves %s on %s:%d, with %d processes", who, host, port, len(places))
+        if plan.keys is None and conf.is_set_by_user(BIND_HOST) and conf.text(BIND_HOST) != host:
+            log.warning("%s is ignored until %s is set: requests are not checked without keys", BIND_HOST, KEYS_FILE)
+        address = f"{installation.address_of('proxy', conf).rpartition(':')[0]}:{port}"
+        ready.announce(rpc=address, web=address)
+
+    if len(places) == 1:
+        uvloop.run(proxy_service.serve(plan, places[0], announce))
+    else:
+        signal.pthread_sigmask(signal.SIG_BLOCK, {*_STOPS, signal.SIGCHLD})
+        running = {_fork(plan, place, places): place for place in places}
+        try:
+            announce()
+            _keep_running(plan, places, running)
+        finally:
+            for listener in listeners:
+                listener.close()
+            _stop(set(running))
+    log.info("The proxy has stopped")
+    return 0
+
+
+def _listen(host: str, port: int, count: int) -> list[socket.socket]:
+    listeners: list[socket.socket] = []
+    try:
+        # A shared port would also be shared with a second proxy that was started by mistake.
+        if port and not proc.is_free(host, port):
+            raise ConfigurationError(
+                f"Port {port} ({PORT}) is in use by {proc.holder_of(port)}: stop that process, or set {PORT} to a "
+                "free port."
+            )
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        for _ in range(count):
+            listeners.append(socket.create_server((host, port), family=family, backlog=BACKLOG, reuse_port=count > 1))
+            port = listeners[0].getsockname()[1]
+    except OSError as error:
+        raise ConfigurationError(f"Cannot listen on {host}:{port}: {error.strerror}. Check {BIND_HOST}.") from error
+    return listeners
+
+
+def _allow_open_files() -> None:
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = OPEN_FILES_WANTED if hard == resource.RLIM_INFINITY else min(hard, OPEN_FILES_WANTED)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def _fork(plan: Plan, place: Place, places: Sequence[Place]) -> int:
+    parent = os.getpid()
+    return os.fork() or _serve(plan, place, places, parent)
+
+
+def _serve(plan: Plan, place: Place, places: Sequence[Place], parent: int) -> NoReturn:
+    code = 1
+    try:
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
+        if os.getppid() == parent:
+            for other in places:
+                if other is not place:
+                    other.listener.close()
+            logs.share_file()
+            uvloop.run(proxy_service.serve(plan, place, lambda: signal.pthread_sigmask(signal.SIG_SETMASK, ())))
+            code = 0
+    except BaseException:
+        log.critical("Serving process %d ends", os.getpid(), exc_info=True)
+    finally:
+        os._exit(code)
+
+
+def _keep_running(plan: Plan, places: Sequence[Place], running: dict[int, Place]) -> None:
+    """Replace serving processes until this one is to stop. Raises Unavailable: they end too often."""
+    ends_s: list[float] = []
+    while (found := signal.sigtimedwait({*_STOPS, signal.SIGCHLD}, 10.0)) is None or found.si_signo not in _STOPS:
+        logs.rotate_shared_file()
+        for pid, code in _ended():
+            if (place := running.pop(pid, None)) is None:
+                continue  # an orphan, if this is the first process of a container
+            ends_s = [*(at_s for at_s in ends_s if at_s > time.monotonic() - ENDS_WITHIN_S), time.monotonic()]
+            if len(ends_s) > ENDS_MAX:
+                raise Unavailable(f"Serving processes ended {len(ends_s)} times within a minute: see the log for why.")
+            log.warning("Serving process %d ended with %d, and is replaced", pid, code)
+            running[_fork(plan, place, places)] = place
+
+
+def _stop(pids: set[int]) -> None:
+    for pid in pids:
+        os.kill(pid, signal.SIGTERM)
+    until_s = time.monotonic() + END_WITHIN_S
+    while (pids := pids - {pid for pid, _ in _ended()}) and time.monotonic() < until_s:
+        signal.sigtimedwait({signal.SIGCHLD}, 1.0)
+    for pid in pids:
+        os.kill(pid, signal.SIGKILL)
+
+
+def _ended() -> list[tuple[int, int]]:
+    """Return the ids and exit codes of the children that have ended."""
+    found = []
+    try:
+        while (child := os.waitpid(-1, os.WNOHANG))[0]:
+            found.append((child[0], os.waitstatus_to_exitcode(child[1])))
+    except ChildProcessError:
+        pass
+    return found

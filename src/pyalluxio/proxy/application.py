@@ -1,0 +1,145 @@
+"""The ASGI application of a proxy: who is calling, which interface answers, and how errors are reported."""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import json
+import logging
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError
+from pyalluxio.obs.request_id import Named, current_request, new_id
+from pyalluxio.proxy import signatures
+from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
+from pyalluxio.proxy.exchange import ClientGone, Exchange, Receive, Send
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.rest import calls
+from pyalluxio.proxy.rest.calls import FileCalls
+from pyalluxio.proxy.s3 import documents, operations
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.request import Request
+from pyalluxio.proxy.s3.settings import Settings
+from pyalluxio.proxy.signatures import Caller
+from pyalluxio.proxy.users import Users
+
+log = logging.getLogger(__name__)
+
+S3_OF_2_9 = "/api/v1/s3"
+INFO = "/api/v1/proxy/info"
+LIVE, READY = "/health/live", "/health/ready"
+READY_WITHIN_S = 3.0
+
+
+class Application:
+    """Answers the requests of one process."""
+
+    def __init__(
+        self,
+        users: Users,
+        keys: AccessKeys | None,
+        settings: Settings,
+        file_calls: FileCalls,
+        info: Callable[[], Mapping[str, object]],
+        own_names: frozenset[str] = frozenset(),
+    ) -> None:
+        """keys       None: signatures are not checked, so the port must be on loopback
+        info       returns the answer of `/api/v1/proxy/info`
+        own_names  by which this host is called, beside `localhost` and its addresses
+        """
+        self._users = users
+        self._keys = keys
+        self._settings = settings
+        self._file_calls = file_calls
+        self._info = info
+        self._own_names = own_names | {"localhost"}
+
+    async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
+        exchange = Exchange(scope, receive, send, new_id())
+        current_request.set(Named(exchange.request_id))
+        try:
+            await self._answer(exchange)
+        except ClientGone as gone:
+            log.info("%s %s was given up: %s", exchange.method, exchange.raw_path, gone)
+            await self._fail(exchange, Refusal("RequestTimeout", str(gone), {"connection": "close"}))
+        except (AlluxioError, Refusal) as error:
+            if exchange.has_answered or Refusal.of(error).status in (500, 503):
+                log.warning("%s %s failed: %s", exchange.method, exchange.raw_path, error)
+            await self._fail(exchange, error)
+        except Exception:
+            log.exception("%s %s failed because of a bug", exchange.method, exchange.raw_path)
+            sentence = f"The proxy failed unexpectedly: see request {exchange.request_id} in its log."
+            await self._fail(exchange, Refusal("InternalError", sentence))
+
+    async def _answer(self, exchange: Exchange) -> None:
+        path = exchange.path
+        if path in (LIVE, READY) and exchange.method in ("GET", "HEAD") and not signatures.is_signed(exchange):
+            await self._report_health(exchange)
+            return
+        caller = self._caller(exchange)
+        if "upgrade" in exchange.headers and exchange.content_length != 0:
+            # The parser takes such a body for the new protocol, and the request would look empty.
+            raise Refusal("InvalidRequest", "A request with a body cannot have an Upgrade header: use HTTP/1.1.")
+        if _is_file_call(path):
+            await self._file_calls.answer(exchange, caller)
+        elif path.rstrip("/") == INFO:
+            await exchange.answer(200, json.dumps(self._info()).encode(), calls.JSON)
+        else:
+            address = Address.of(path[len(S3_OF_2_9) :] if paths.has_prefix(path, S3_OF_2_9) else path)
+            operation, user = operations.of(exchange, address), caller.user or self._users.own
+            async with self._users.client(user) as fs:
+                await operation(Request(exchange, address, user, fs, self._users, self._settings, caller.chain))
+
+    def _caller(self, exchange: Exchange) -> Caller:
+        if self._keys is not None:
+            return signatures.checked(exchange, self._keys.get, time.time())
+        # Any web page can make a browser on this host send requests to loopback, also under a name of its own.
+        host = exchange.headers.get("host", "localhost").lower()
+        name = host[1:].partition("]")[0] if host.startswith("[") else host.partition(":")[0]
+        if "origin" in exchange.headers or not (name in self._own_names or _is_address(name)):
+            raise Refusal(
+                "AccessDenied",
+                f"Without access keys, this proxy serves only programs that call it 127.0.0.1 or localhost, not "
+                f"{name[:80]!r} and no web page: use that address, or set {KEYS_FILE}.",
+            )
+        return signatures.unchecked(exchange)
+
+    async def _report_health(self, exchange: Exchange) -> None:
+        if exchange.path == LIVE:
+            await exchange.answer(200, b'{"isLive":true}', calls.JSON)
+            return
+        try:
+            async with asyncio.timeout(READY_WITHIN_S), self._users.client() as fs:
+                await fs.exists(paths.ROOT, load_metadata_type="NEVER")
+            is_ready, reason = True, "This proxy reaches the leading master."
+        except (AlluxioError, TimeoutError) as error:
+            is_ready, reason = False, str(error) or f"No leading master has answered within {READY_WITHIN_S:g} s."
+        body = json.dumps({"isReady": is_ready, "reason": reason}).encode()
+        await exchange.answer(200 if is_ready else 503, body, calls.JSON)
+
+    async def _fail(self, exchange: Exchange, error: AlluxioError | Refusal) -> None:
+        """Report an error. If the response has begun, the server closes the connection before its end."""
+        if exchange.has_answered:
+            return
+        with suppress(ClientGone):
+            if _is_file_call(exchange.path):
+                await calls.fail(exchange, error)
+                return
+            refusal = Refusal.of(error)
+            body = documents.DECLARATION + documents.of_refusal(refusal, exchange.path, exchange.request_id)
+            await exchange.answer(refusal.status, body, {**documents.HEADERS, **refusal.headers})
+
+
+def _is_file_call(path: str) -> bool:
+    return path.startswith((calls.PATHS, calls.STREAMS))
+
+
+def _is_address(name: str) -> bool:
+    try:
+        return name == "127.0.0.1" or ipaddress.ip_address(name) is not None
+    except ValueError:
+        return False

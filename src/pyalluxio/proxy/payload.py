@@ -1,0 +1,180 @@
+"""The content of a request: decoded, and compared with every length and checksum that the client has named.
+
+The comparison comes after the last piece, so a reader must not publish anything before the iteration has ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import binascii
+import hashlib
+import re
+import zlib
+from collections.abc import AsyncIterator, Callable
+from functools import partial
+from typing import Protocol
+
+import google_crc32c
+
+from pyalluxio.proxy.chunked_body import ChunkedBody
+from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.signatures import UNSIGNED, Chain
+
+PIECE_BYTES = 1 << 20
+# Hashing more than this is worth a thread, which runs while the piece is written.
+INLINE_BYTES_MAX = 128 << 10
+_SHA256 = re.compile(r"[0-9a-fA-F]{64}")
+_SIGNED_CHUNKS = ("STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER")
+_UNSIGNED_CHUNKS = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
+_CHECKSUM = "x-amz-checksum-"
+
+
+class _Hash(Protocol):
+    def update(self, data: bytes, /) -> None: ...
+    def digest(self) -> bytes: ...
+
+
+class _Crc:
+    def __init__(self, extend: Callable[[int, bytes], int]) -> None:
+        self._extend = extend
+        self._value = 0
+
+    def update(self, data: bytes, /) -> None:
+        self._value = self._extend(self._value, data)
+
+    def digest(self) -> bytes:
+        return self._value.to_bytes(4, "big")
+
+
+# Others, such as CRC64NVME, are accepted without a check.
+_HASHES: dict[str, Callable[[], _Hash]] = {
+    "crc32": partial(_Crc, lambda value, data: zlib.crc32(data, value)),
+    "crc32c": partial(_Crc, google_crc32c.extend),
+    "sha1": partial(hashlib.sha1, usedforsecurity=False),
+    "sha256": hashlib.sha256,
+}
+
+
+class Payload:
+    """The body of one request; it can be read once. `length` is None if the client has not named it."""
+
+    def __init__(self, exchange: Exchange, chain: Chain | None, *, has_checksums: bool = True) -> None:
+        """Read the headers.
+
+        has_checksums  False: `x-amz-checksum-…` is about something else than this body
+
+        Raises:  Refusal: one of them is invalid.
+        """
+        headers = exchange.headers
+        self._exchange = exchange
+        self.length = exchange.content_length
+        self.checksums: dict[str, str] = {}  # the headers that were found true
+        self._md5 = hashlib.md5(usedforsecurity=False)
+        self._wanted_md5 = _md5_of(headers.get("content-md5"))
+        self._chunks: ChunkedBody | None = None
+        self._hashes: dict[str, _Hash] = {}
+        self._wanted_sha256 = ""
+        kind = headers.get("x-amz-content-sha256", UNSIGNED)
+        if kind in _SIGNED_CHUNKS or kind == _UNSIGNED_CHUNKS:
+            self._chunks = ChunkedBody(chain if kind in _SIGNED_CHUNKS else None)
+            self.length = _decoded_length(headers.get("x-amz-decoded-content-length"))
+        elif _SHA256.fullmatch(kind):
+            self._wanted_sha256, self._hashes["sha256"] = kind.lower(), hashlib.sha256()
+        elif kind != UNSIGNED:
+            raise Refusal(
+                "InvalidArgument", f"Invalid x-amz-content-sha256: {kind[:80]!r}. Send a hash, or {UNSIGNED}."
+            )
+        named = {*headers, *(name.strip().lower() for name in headers.get("x-amz-trailer", "").split(","))}
+        self._named = [name for name in _HASHES if has_checksums and _CHECKSUM + name in named]
+        for name in self._named:
+            self._hashes.setdefault(name, _HASHES[name]())
+
+    @property
+    def md5(self) -> str:
+        """The MD5 of the content, once it is read."""
+        return self._md5.hexdigest()
+
+    async def whole(self, length_max: int) -> bytes:
+        """Return all of a small body. Raises Refusal; ClientGone."""
+        pieces, length = [], 0
+        if (self.length or 0) <= length_max:
+            async for piece in self.pieces():
+                pieces.append(piece)
+                if (length := length + len(piece)) > length_max:
+                    break
+            else:
+                return b"".join(pieces)
+        raise Refusal("MaxMessageLengthExceeded", f"The body of this request may have up to {length_max} bytes.")
+
+    async def pieces(self) -> AsyncIterator[bytes]:
+        """Yield the content in pieces of about a megabyte. Raises Refusal; ClientGone."""
+        length = 0
+        async for piece in self._gathered():
+            length += len(piece)
+            if self.length is not None and length > self.length:
+                break
+            if len(piece) <= INLINE_BYTES_MAX:
+                self._hash(piece)
+                yield piece
+                continue
+            hashing = asyncio.get_running_loop().run_in_executor(None, self._hash, piece)
+            yield piece
+            await hashing
+        if self.length is not None and length != self.length:
+            raise Refusal("IncompleteBody", f"The request names {self.length} bytes, but its body has {length}.")
+        self._compare()
+
+    async def _gathered(self) -> AsyncIterator[bytes]:
+        held: list[bytes | memoryview] = []
+        size = 0
+        async for data in self._exchange.body():
+            held += (data,) if self._chunks is None else self._chunks.feed(data)
+            size += len(data)
+            if size >= PIECE_BYTES:
+                yield b"".join(held)
+                held, size = [], 0
+        if self._chunks is not None:
+            self._chunks.end()
+        if held:
+            yield b"".join(held)
+
+    def _hash(self, piece: bytes) -> None:
+        self._md5.update(piece)
+        for each in self._hashes.values():
+            each.update(piece)
+
+    def _compare(self) -> None:
+        if self._wanted_sha256 and self._hashes["sha256"].digest().hex() != self._wanted_sha256:
+            raise Refusal("XAmzContentSHA256Mismatch", _differs("x-amz-content-sha256"))
+        if self._wanted_md5 is not None and self._md5.digest() != self._wanted_md5:
+            raise Refusal("BadDigest", _differs("Content-MD5"))
+        given = self._exchange.headers if self._chunks is None else self._exchange.headers | self._chunks.trailers
+        for name in self._named:
+            header, found = _CHECKSUM + name, base64.b64encode(self._hashes[name].digest()).decode()
+            if given.get(header) != found:
+                raise Refusal("BadDigest", _differs(header))
+            self.checksums[header] = found
+
+
+def _differs(header: str) -> str:
+    return f"The body does not match its {header}. Nothing was changed; send the request again."
+
+
+def _md5_of(text: str | None) -> bytes | None:
+    if text is None:
+        return None
+    try:
+        digest = base64.b64decode(text, validate=True)
+    except (binascii.Error, ValueError):
+        digest = b""
+    if len(digest) != 16:
+        raise Refusal("InvalidDigest", f"Invalid Content-MD5: {text[:40]!r}. Send the 16 bytes of an MD5 in base64.")
+    return digest
+
+
+def _decoded_length(text: str | None) -> int | None:
+    if text is not None and not (text.isascii() and text.isdigit() and len(text) < 19):
+        raise Refusal("InvalidArgument", f"Invalid x-amz-decoded-content-length: {text[:40]!r}. Send a number.")
+    return None if text is None else int(text)

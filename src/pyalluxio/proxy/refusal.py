@@ -1,0 +1,81 @@
+"""Errors as S3 names them, and what the errors of the cluster become."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pyalluxio.errors import AlluxioError, Status
+
+# Clients repeat a request after 500 and 503.
+STATUS_OF = {
+    "AccessDenied": 403,
+    "AuthorizationHeaderMalformed": 400,
+    "AuthorizationQueryParametersError": 400,
+    "BadDigest": 400,
+    "BucketAlreadyExists": 409,
+    "BucketNotEmpty": 409,
+    "ConditionalRequestConflict": 409,
+    "EntityTooLarge": 400,
+    "EntityTooSmall": 400,
+    "IncompleteBody": 400,
+    "InternalError": 500,
+    "InvalidAccessKeyId": 403,
+    "InvalidArgument": 400,
+    "InvalidBucketName": 400,
+    "InvalidDigest": 400,
+    "InvalidPart": 400,
+    "InvalidPartNumber": 416,
+    "InvalidPartOrder": 400,
+    "InvalidRange": 416,
+    "InvalidRequest": 400,
+    "InvalidTag": 400,
+    "KeyTooLongError": 400,
+    "MalformedXML": 400,
+    "MaxMessageLengthExceeded": 400,
+    "MetadataTooLarge": 400,
+    "MethodNotAllowed": 405,
+    "MissingContentLength": 411,
+    "NoSuchBucket": 404,
+    "NoSuchKey": 404,
+    "NoSuchTagSet": 404,
+    "NoSuchUpload": 404,
+    "NoSuchVersion": 404,
+    "NotImplemented": 501,
+    "ObjectExistsAsDirectory": 409,
+    "ObjectParentIsFile": 409,
+    "PreconditionFailed": 412,
+    "RequestTimeTooSkewed": 403,
+    "RequestTimeout": 400,
+    "ServiceUnavailable": 503,
+    "SignatureDoesNotMatch": 403,
+    "SlowDown": 503,
+    "XAmzContentSHA256Mismatch": 400,
+}
+_CODE_OF = {
+    Status.PERMISSION_DENIED: "AccessDenied",
+    Status.NOT_FOUND: "NoSuchKey",
+    Status.INVALID_ARGUMENT: "InvalidArgument",
+    Status.RESOURCE_EXHAUSTED: "SlowDown",
+    Status.UNIMPLEMENTED: "NotImplemented",
+    Status.UNAVAILABLE: "ServiceUnavailable",
+    Status.DEADLINE_EXCEEDED: "ServiceUnavailable",
+    Status.CANCELLED: "ServiceUnavailable",
+    Status.UNAUTHENTICATED: "ServiceUnavailable",  # a worker that has restarted
+    Status.ABORTED: "ServiceUnavailable",
+    Status.OUT_OF_RANGE: "ServiceUnavailable",  # the file was replaced while it was read
+}
+
+
+class Refusal(Exception):
+    """A request fails; `str(refusal)` is the sentence for the client, and `headers` go into the response."""
+
+    def __init__(self, code: str, sentence: str, headers: Mapping[str, str] | None = None) -> None:
+        super().__init__(sentence)
+        self.code = code
+        self.status = STATUS_OF[code]
+        self.headers = headers or {}
+
+    @classmethod
+    def of(cls, error: AlluxioError | Refusal) -> Refusal:
+        """Return what a client gets for an error."""
+        return error if isinstance(error, Refusal) else cls(_CODE_OF.get(error.status, "InternalError"), str(error))

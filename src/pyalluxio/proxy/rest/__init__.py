@@ -1,0 +1,1 @@
+"""The file calls of 2.9's REST proxy."""

@@ -1,0 +1,152 @@
+"""`/api/v1/paths/<path>/<call>` and `/api/v1/streams/<id>/<call>`, with the answers of 2.9."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
+from typing import Any
+from urllib.parse import quote
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_reader import AsyncFileReader, check_readable
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.proxy import file_content
+from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.payload import Payload
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.rest import arguments, statuses, streams
+from pyalluxio.proxy.rest.arguments import InvalidOptions
+from pyalluxio.proxy.rest.streams import Calls, Streams
+from pyalluxio.proxy.signatures import Caller
+from pyalluxio.proxy.users import Users
+
+PATHS, STREAMS = "/api/v1/paths/", "/api/v1/streams/"
+OPTIONS_BYTES_MAX = 1 << 20
+LISTED_AT_ONCE = 200
+JSON = {"content-type": "application/json"}
+BYTES = {"content-type": "application/octet-stream", "x-content-type-options": "nosniff"}
+
+
+class NoSuchCall(InvalidArgument):
+    """The URL or the method is not that of a call."""
+
+
+class FileCalls:
+    """Answers the requests of one process."""
+
+    def __init__(self, users: Users, own: Streams, of_process: Callable[[int], Calls]) -> None:
+        """of_process  returns the streams of another process"""
+        self._users = users
+        self._own = own
+        self._of_process = of_process
+
+    async def answer(self, exchange: Exchange, caller: Caller) -> None:
+        """Carry out a call. Raises what `fail` reports."""
+        user, payload = caller.user or self._users.own, Payload(exchange, caller.chain)
+        is_of_stream = exchange.path.startswith(STREAMS)
+        subject, _, call = exchange.path.removeprefix(STREAMS if is_of_stream else PATHS).rstrip("/").rpartition("/")
+        known = ("read", "write", "close") if is_of_stream else (*arguments.CALLS, "download-file")
+        if call not in known or exchange.method != ("GET" if call == "download-file" else "POST"):
+            raise NoSuchCall(f"{exchange.method} …/{call[:40]} is not a call; POST one of {', '.join(known)}.")
+        if is_of_stream:
+            await self._of_stream(exchange, user, subject, call, payload)
+            return
+        # In 2.9 the path has its own slash; a client that drops one of the two means the same.
+        path = "/" + subject.lstrip("/")
+        if call == "download-file":
+            async with self._users.client(user) as fs:
+                await _download(exchange, fs, path, user)
+            return
+        options = arguments.of(call, await payload.whole(OPTIONS_BYTES_MAX))
+        if call == "create-file":
+            await _answer(exchange, await self._own.open(user, lambda fs: fs.create_file(path, **options)))
+        elif call == "open-file":
+            await _answer(exchange, await self._own.open(user, lambda fs: _open(fs, path, user, options)))
+        else:
+            async with self._users.client(user) as fs:
+                await _of_path(exchange, fs, path, call, options)
+
+    async def _of_stream(self, exchange: Exchange, user: str, number: str, call: str, payload: Payload) -> None:
+        if not (number.isascii() and number.isdigit() and len(number) < 19):
+            raise NoSuchCall(f"Invalid stream id: {number[:40]!r}. Use the number from create-file or open-file.")
+        stream_id = int(number)
+        process = streams.process_of(stream_id)
+        owner = self._own if process == self._own.process else self._of_process(process)
+        if call == "write":
+            await _answer(exchange, await owner.write(stream_id, user, payload.pieces()))
+        elif call == "read":
+            await _stream(exchange, BYTES, owner.read(stream_id, user))
+        else:
+            await owner.close(stream_id, user)
+            await exchange.answer(200)
+
+
+async def fail(exchange: Exchange, error: AlluxioError | Refusal) -> None:
+    """Report an error. As in 2.9, those of the cluster have the status 500, and their own in the body."""
+    if isinstance(error, Refusal):
+        code, name = error.status, "PERMISSION_DENIED" if error.status == 403 else "INVALID_ARGUMENT"
+        name = "INTERNAL" if code >= 500 else name
+    else:
+        code = 400 if isinstance(error, InvalidOptions) else 404 if isinstance(error, NoSuchCall) else 500
+        name = error.status.name
+    await exchange.answer(code, json.dumps({"message": str(error), "statusCode": name}).encode(), JSON)
+
+
+async def _of_path(exchange: Exchange, fs: AsyncFileSystem, path: str, call: str, options: dict[str, Any]) -> None:
+    if call == "list-status":
+        await _stream(exchange, JSON, _listing(fs, path, options))
+    elif call == "get-status":
+        await _answer(exchange, statuses.as_json(await fs.get_status(path, **options)))
+    elif call == "exists":
+        await _answer(exchange, await fs.exists(path, **options))
+    else:
+        other = {"rename": "dst", "mount": "src"}.get(call)
+        if other is not None and other not in exchange.query:
+            raise InvalidArgument(f"required '{other}' parameter is missing: add ?{other}=… to the URL.")
+        more = [] if other is None else [exchange.query[other]]
+        await getattr(fs, call.replace("-", "_"))(path, *more, **options)
+        await exchange.answer(200)
+
+
+async def _listing(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> AsyncGenerator[bytes, None]:
+    held: list[str] = []
+    before = "["
+    async for status in fs.iterate_status(path, **options):
+        held.append(before + json.dumps(statuses.as_json(status), separators=(",", ":")))
+        before = ","
+        if len(held) == LISTED_AT_ONCE:
+            yield "".join(held).encode()
+            held.clear()
+    yield "".join([*held, "[]" if before == "[" else "]"]).encode()
+
+
+async def _readable(fs: AsyncFileSystem, path: str, user: str) -> FileInfo:
+    status = await fs.get_status(path)
+    check_readable(status)
+    await file_content.require_readable(fs, status, user)
+    return status
+
+
+async def _open(fs: AsyncFileSystem, path: str, user: str, options: dict[str, Any]) -> AsyncFileReader:
+    return await fs.open_file(path, status=await _readable(fs, path, user), **options)
+
+
+async def _download(exchange: Exchange, fs: AsyncFileSystem, path: str, user: str) -> None:
+    status = await _readable(fs, path, user)
+    headers = {**BYTES, "content-disposition": f"attachment; filename*=UTF-8''{quote(status.name, safe='')}"}
+    await file_content.send(exchange, 200, headers, file_content.pieces(fs, status, 0, status.length), status.length)
+
+
+async def _answer(exchange: Exchange, content: object) -> None:
+    await exchange.answer(200, json.dumps(content, separators=(",", ":")).encode(), JSON)
+
+
+async def _stream(exchange: Exchange, headers: dict[str, str], pieces: AsyncGenerator[bytes, None]) -> None:
+    """Answer with a body of unknown length. After a later error it lacks its last chunk, which clients notice."""
+    async with aclosing(pieces):
+        first = await anext(pieces, b"")
+        await exchange.begin(200, headers)
+        await exchange.send(first)
+        await exchange.send_all(pieces)

@@ -1,0 +1,1 @@
+"""The S3 interface: top-level directories are buckets, and files are objects."""

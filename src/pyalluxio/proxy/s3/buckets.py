@@ -1,0 +1,115 @@
+"""Listing, creating and deleting buckets."""
+
+from __future__ import annotations
+
+from pyalluxio import path as paths
+from pyalluxio.client import key_listing
+from pyalluxio.errors import AlreadyExists, FailedPrecondition, NotDirectory, NotFound
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import documents, folders, keys, names
+from pyalluxio.proxy.s3.documents import fields, group
+from pyalluxio.proxy.s3.request import DOCUMENT_BYTES_MAX, Request
+
+BUCKETS_MAX = 10_000
+PAGE_COUNT = 1000
+LEFTOVERS_MAX = 1000
+
+
+async def list_buckets(request: Request) -> None:
+    """Answer with the top-level directories that can be named as buckets."""
+    query = request.exchange.query
+    count_max = min(request.number("max-buckets", BUCKETS_MAX), BUCKETS_MAX) or BUCKETS_MAX
+    prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
+    found: list[key_listing.Entry] = []
+    position = None if "/" in prefix or names.problem_of([f"_{prefix}{after}"]) else after and f"{after}/"
+    while position is not None and len(found) <= count_max:
+        page = await key_listing.page(
+            request.fs.context,
+            paths.ROOT,
+            prefix=prefix,
+            after=position,
+            count=PAGE_COUNT,
+            recursive=False,
+            attributes=("", ""),
+        )
+        found += [entry for entry in page.entries if _is_bucket(entry.position)]
+        position = page.next
+    listed = (
+        group("Bucket", fields(Name=entry.position[:-1], CreationDate=documents.iso_time(entry.modified_ms)))
+        for entry in found[:count_max]
+    )
+    token = found[count_max - 1].position[:-1] if len(found) > count_max else None
+    more = fields(ContinuationToken=token, Prefix=query.get("prefix"))
+    await request.answer(
+        "ListAllMyBucketsResult", documents.person("Owner", request.user), group("Buckets", *listed), more
+    )
+
+
+def _is_bucket(position: str) -> bool:
+    return position.endswith("/") and ":" not in position and position[:-1] != names.BOOKKEEPING
+
+
+async def create(request: Request) -> None:
+    """Create a bucket. As in Amazon's first region, its owner may do that again."""
+    name, path = request.address.bucket, request.address.bucket_path
+    if request.settings.limits_bucket_names:
+        names.require_amazon_bucket(name)
+    await request.payload().whole(DOCUMENT_BYTES_MAX)  # it can only name a region
+    try:
+        await request.fs.create_directory(path, write_type=request.settings.write_type)
+    except AlreadyExists:
+        found = await request.fs.get_status(path)
+        if not found.is_directory or found.owner != request.user:
+            kind = "directory" if found.is_directory else "file"
+            raise Refusal(
+                "BucketAlreadyExists", f'"{path}" is a {kind} of {found.owner}: choose another name.'
+            ) from None
+    except (NotFound, NotDirectory):
+        raise Refusal("NoSuchBucket", f'"{name}" stands for {path}, whose parent is not a directory.') from None
+    await request.exchange.answer(200, headers={"location": request.exchange.raw_path})
+
+
+async def delete(request: Request) -> None:
+    """Delete an empty bucket, with the empty folders that failed requests have left in it."""
+    found = await request.bucket()
+    is_empty = not (await keys.find(request, keys.Query(count_max=1))).count
+    if is_empty:
+        page = await key_listing.page(
+            request.fs.context,
+            found.path,
+            prefix="",
+            after="",
+            count=LEFTOVERS_MAX,
+            recursive=True,
+            attributes=("", ""),
+        )
+        await folders.prune(request, [f"{found.path}/{entry.position}" for entry in page.entries])
+        try:
+            alluxio_only = not request.settings.deletes_stored
+            await request.fs.delete(found.path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
+        except FailedPrecondition as error:
+            raise Refusal(
+                "BucketNotEmpty",
+                f"The bucket lists no keys, but cannot be deleted; `alluxio fs ls -R {found.path}` shows files that "
+                f"are being written. {error}",
+            ) from None
+        await request.exchange.answer(204)
+        return
+    raise Refusal("BucketNotEmpty", f'The bucket "{request.address.bucket}" has objects: delete them first.')
+
+
+async def head(request: Request) -> None:
+    await request.bucket()
+    await request.exchange.answer(200)
+
+
+async def location(request: Request) -> None:
+    """Answer with the default region; requests may be signed for any."""
+    await request.bucket()
+    await request.answer("LocationConstraint")
+
+
+async def versioning(request: Request) -> None:
+    """Answer that versions were never enabled."""
+    await request.bucket()
+    await request.answer("VersioningConfiguration")

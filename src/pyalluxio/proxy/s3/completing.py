@@ -1,0 +1,198 @@
+"""CompleteMultipartUpload: the object takes over the blocks of its parts, and appears with one commit.
+
+All blocks of a file have one size, so that works if the parts have, too, as nearly all clients send them. Otherwise,
+or if a part is no longer cached, the parts are copied. They are deleted last, so a failed request can be repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import aclosing
+from itertools import pairwise
+from urllib.parse import quote
+from xml.etree.ElementTree import Element
+
+from pyalluxio.client import block_links
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.proxy import file_content
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, documents, writing
+from pyalluxio.proxy.s3.attributes import ETAG, UPLOAD_ID
+from pyalluxio.proxy.s3.request import Request
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
+
+log = logging.getLogger(__name__)
+
+# The time for the under storage: this much, and a second more for each `STORED_BYTES_PER_S`.
+STORED_WITHIN_S = 120.0
+STORED_BYTES_PER_S = 5 << 20
+LOOK_AGAIN_S = (0.02, 0.5)  # at first, and at most
+
+
+class _NotLinked(Exception):
+    """The workers could not link the blocks; nothing was changed."""
+
+
+async def complete(request: Request) -> None:
+    """Make the object of the parts that the request names."""
+    wanted = named_parts(await request.document("CompleteMultipartUpload", has_checksums=False))
+    address, upload_id = request.address, request.exchange.query["uploadId"]
+    writing.is_only_new(request)
+
+    async def work() -> str:
+        async with request.users.client() as own:
+            etag = await _complete(request, Uploads(own), upload_id, wanted)
+        if request.settings.writes_through:
+            await _until_stored(request, upload_id)
+        location = quote(f"/{address.bucket}/{address.key}")
+        return documents.fields(Location=location, Bucket=address.bucket, Key=address.key, ETag=f'"{etag}"')
+
+    await request.answer_patiently("CompleteMultipartUploadResult", work())
+
+
+def named_parts(document: Element) -> list[tuple[int, str]]:
+    """Return the numbers and ETags in a request; pure. Raises Refusal."""
+    parts = []
+    for element in document.findall("Part"):
+        number, etag = (text.strip() for text in documents.texts(element, "PartNumber", "ETag"))
+        if not (number.isascii() and number.isdigit() and len(number) < 10):
+            raise Refusal("MalformedXML", f"Invalid PartNumber: {number[:40]!r}. Use a number from 1 to {PARTS_MAX}.")
+        parts.append((int(number), etag.strip('"')))
+    if not parts:
+        raise Refusal("MalformedXML", "The request names no part: name at least one, or abort the upload.")
+    if any(earlier >= later for (earlier, _), (later, _) in pairwise(parts)):
+        raise Refusal("InvalidPartOrder", "The parts must be named in the order of their numbers, each once.")
+    return parts
+
+
+def chosen_parts(wanted: Sequence[tuple[int, str]], stored: Mapping[int, FileInfo], bytes_min: int) -> list[FileInfo]:
+    """Return the files of the named parts; pure. Raises Refusal."""
+    for number, etag in wanted:
+        if number not in stored or attributes.etag_of(stored[number]) != etag:
+            raise Refusal("InvalidPart", f"The upload has no part {number} with the ETag {etag[:40]!r}: send it again.")
+    for number, _ in wanted[:-1]:
+        if (length := stored[number].length) < bytes_min:
+            raise Refusal(
+                "EntityTooSmall",
+                f"Part {number} has {length} bytes; all but the last need {bytes_min}: send larger ones.",
+            )
+    return [stored[number] for number, _ in wanted]
+
+
+def etag_of(wanted: Sequence[tuple[int, str]]) -> str:
+    """Return the ETag of an object with these parts, as Amazon computes it; pure."""
+    digests = b"".join(bytes.fromhex(etag[:32]) for _, etag in wanted)
+    return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(wanted)}"
+
+
+async def _complete(request: Request, store: Uploads, upload_id: str, wanted: Sequence[tuple[int, str]]) -> str:
+    """Return the ETag of the object, which an earlier attempt of the client may have made."""
+    upload = None
+    try:
+        upload = await store.get(upload_id, request.address, request.user)
+        if await _made(request, upload_id) is None:
+            parts = chosen_parts(wanted, await store.parts(upload), request.settings.part_bytes_min)
+            xattr = {**upload.xattr, ETAG: etag_of(wanted).encode(), UPLOAD_ID: upload_id.encode()}
+            await _make(request, store, parts, xattr)
+            await _remove(store, upload)
+            return etag_of(wanted)
+    except (Refusal, AlluxioError):
+        if await _made(request, upload_id) is None:
+            raise
+    if upload is not None:
+        await _remove(store, upload)
+    made = await _made(request, upload_id)
+    if made is None:
+        raise Refusal("NoSuchUpload", "The upload was completed, and its object has been replaced or deleted since.")
+    return attributes.etag_of(made)
+
+
+async def _made(request: Request, upload_id: str) -> FileInfo | None:
+    """Return the object, if this upload has made it."""
+    found = await request.status(request.address.path)
+    is_made = (
+        found is not None and found.is_completed and found.xattr.get(UPLOAD_ID) == upload_id.encode("ascii", "replace")
+    )
+    return found if is_made else None
+
+
+async def _remove(store: Uploads, upload: Upload) -> None:
+    try:
+        await store.remove(upload)
+    except AlluxioError as error:
+        log.warning("The parts in %s stay until their time to live ends: %s", upload.folder, error)
+
+
+async def _make(request: Request, store: Uploads, parts: Sequence[FileInfo], xattr: Mapping[str, bytes]) -> None:
+    length = sum(part.length for part in parts)
+    try:
+        await _link(request, parts, length, xattr)
+        return
+    except _NotLinked as reason:
+        log.info("The %d parts of %s are copied: %s", len(parts), request.address.new_path, reason)
+
+    async def content() -> AsyncGenerator[bytes, None]:
+        for part in parts:
+            async with aclosing(file_content.pieces(store.fs, part, 0, part.length)) as pieces:
+                try:
+                    async for piece in pieces:
+                        yield piece
+                except AlluxioError as error:
+                    code = "InvalidPart" if isinstance(error, NotFound) else "ServiceUnavailable"
+                    raise Refusal(code, f"Part {int(part.name)} cannot be read: send it again. {error}") from None
+
+    async def fill(writer: AsyncFileWriter) -> None:
+        async with aclosing(content()) as pieces:
+            await writing.fill_with(writer, pieces, xattr)
+
+    await writing.write_object(request, fill, length, is_repeatable=True)
+
+
+async def _link(request: Request, parts: Sequence[FileInfo], length: int, xattr: Mapping[str, bytes]) -> None:
+    blocks = [block for part in parts for block in part.blocks]
+    size = block_links.common_block_size([block.length for block in blocks])
+    if size is None or not all(block.locations for block in blocks):
+        raise _NotLinked("their sizes differ" if size is None else "not all are cached")
+
+    async def fill(writer: AsyncFileWriter) -> None:
+        try:
+            await writer.link(blocks)
+        except AlluxioError as error:
+            raise _NotLinked(str(error)) from None
+        writer.set_xattr(xattr)
+
+    is_stored = request.settings.write_type not in ("MUST_CACHE", "TRY_CACHE")
+    await writing.write_object(
+        request,
+        fill,
+        length,
+        is_repeatable=True,
+        write_type="ASYNC_THROUGH" if is_stored else request.settings.write_type,
+        # A reader of the under storage takes a block at a time, so a small object must not get tiny ones.
+        block_size_bytes=size if len(blocks) > 1 else max(size, request.fs.defaults.block_size_bytes),
+        persistence_wait_ms=0 if request.settings.writes_through else None,
+        linked=True,
+        hidden=True,
+    )
+
+
+async def _until_stored(request: Request, upload_id: str) -> None:
+    """Wait until the object is in the under storage, or another one has replaced it. Raises Refusal."""
+    now_s = asyncio.get_running_loop().time
+    began_s = now_s()
+    while (found := await _made(request, upload_id)) is not None and not found.is_persisted:
+        waited_s = now_s() - began_s
+        is_late = waited_s > STORED_WITHIN_S + found.length / STORED_BYTES_PER_S
+        if is_late or found.persistence_state != "TO_BE_PERSISTED":
+            why = await request.fs.context.master.persist_failure(found.path) or found.persistence_state
+            raise Refusal(
+                "ServiceUnavailable",
+                f"{found.path} is complete, but not in the under storage after {waited_s:.0f} s ({why}). Repeat this "
+                "request to wait longer, or upload it again.",
+            )
+        await asyncio.sleep(min(max(waited_s / 10, LOOK_AGAIN_S[0]), LOOK_AGAIN_S[1]))

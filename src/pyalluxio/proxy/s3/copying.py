@@ -1,0 +1,101 @@
+"""CopyObject, and the source of a copied part. The bytes pass through the proxy."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import aclosing
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.errors import NotFound
+from pyalluxio.proxy import file_content
+from pyalluxio.proxy.exchange import decoded
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
+from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, ETAG, HEADERS, TAGS
+from pyalluxio.proxy.s3.conditions import Verdict
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.request import Request
+
+SOURCE = "x-amz-copy-source"
+
+
+async def copy(request: Request) -> None:
+    """Copy an object; onto itself, only its metadata changes."""
+    headers, settings, address = request.exchange.headers, request.settings, request.address
+    source = await source_of(request)
+    xattr = {name: source.xattr.get(name, b"") for name in (CONTENT_TYPE, HEADERS, TAGS)}
+    if replaces_metadata := _replaces(headers, "x-amz-metadata-directive"):
+        xattr |= attributes.of_request(headers, settings)
+    if replaces_tags := _replaces(headers, "x-amz-tagging-directive"):
+        xattr |= attributes.tags_of_request(headers, settings)
+    is_itself = source.path == address.new_path and source.is_directory == address.is_folder
+    if is_itself and not (replaces_metadata or replaces_tags):
+        raise Refusal("InvalidRequest", "An object is copied onto itself only with x-amz-metadata-directive: REPLACE.")
+    if is_itself and writing.is_only_new(request):
+        raise conditions.failure(attributes.etag_of(source))
+    length = 0 if source.is_directory else source.length
+    if address.is_folder and length:
+        raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
+
+    async def work() -> str:
+        etag = attributes.etag_of(source)
+        if address.is_folder:
+            etag = attributes.ETAG_OF_NOTHING
+            await writing.write_folder(request, xattr)
+        elif is_itself:
+            await request.fs.set_attribute(source.path, xattr=xattr)
+        else:
+            # An ETag without a suffix is the MD5, and need not be computed again.
+            fill = Copier(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
+            await writing.write_object(request, fill, length, is_repeatable=True)
+            etag = fill.etag
+        return result(etag, await request.status(address.path) or source)
+
+    await request.answer_patiently("CopyObjectResult", work())
+
+
+class Copier:
+    """Fills a new file with a range of one version of another; then `etag` is that of the new one."""
+
+    def __init__(self, request: Request, source: FileInfo, start: int, end: int, xattr: Mapping[str, bytes]) -> None:
+        self.etag = ""
+        self._fs = request.fs
+        self._source = source
+        self._range = start, end
+        self._xattr = xattr
+
+    async def __call__(self, writer: AsyncFileWriter) -> None:
+        async with aclosing(file_content.pieces(self._fs, self._source, *self._range)) as content:
+            try:
+                self.etag = await writing.fill_with(writer, content, self._xattr)
+            except NotFound as error:
+                raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
+
+
+async def source_of(request: Request) -> FileInfo:
+    """Return the object to copy from, if its conditions are met. Raises Refusal."""
+    headers = request.exchange.headers
+    text, _, query = headers[SOURCE].partition("?")
+    address = Address.of(decoded(text))
+    if not address.bucket or not address.key:
+        raise Refusal("InvalidArgument", f"Invalid {SOURCE}: {text[:80]!r}. Write BUCKET/KEY, encoded as in a URL.")
+    if query not in ("", "versionId=null"):
+        raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
+    source = await request.object(address)
+    etag = attributes.etag_of(source)
+    if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:
+        raise conditions.failure(etag)
+    return source
+
+
+def result(etag: str, status: FileInfo) -> str:
+    """Return the content of the answer to a copy."""
+    return documents.fields(LastModified=documents.iso_time(status.last_modification_time_ms), ETag=f'"{etag}"')
+
+
+def _replaces(headers: Mapping[str, str], name: str) -> bool:
+    word = headers.get(name, "COPY")
+    if word not in ("COPY", "REPLACE"):
+        raise Refusal("InvalidArgument", f"Invalid {name}: {word[:40]!r}. Use COPY or REPLACE.")
+    return word == "REPLACE"

@@ -1,0 +1,103 @@
+"""DeleteObject and DeleteObjects. A key that does not exist counts as deleted."""
+
+from __future__ import annotations
+
+import asyncio
+
+from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, conditions, documents, folders
+from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED, WRITTEN
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.request import Request
+
+KEYS_MAX = 1000
+AT_ONCE = 32  # they share their commits
+_OTHER_CONDITIONS = ("x-amz-if-match-size", "x-amz-if-match-last-modified-time", "Size", "LastModifiedTime")
+
+
+async def delete(request: Request) -> None:
+    """Delete one key."""
+    headers = request.exchange.headers
+    if any(name in headers for name in _OTHER_CONDITIONS):
+        raise _other_condition()
+    path = await _delete(request, request.address, headers.get("if-match"))
+    if path is None:
+        await request.bucket()
+    else:
+        await folders.prune(request, [path])
+    await request.exchange.answer(204)
+
+
+async def delete_many(request: Request) -> None:
+    """Delete the keys of a document, and report on each."""
+    document = await request.document("Delete")
+    objects = document.findall("Object")
+    if not 0 < len(objects) <= KEYS_MAX:
+        raise Refusal("MalformedXML", f"The request names {len(objects)} objects; name 1 to {KEYS_MAX}.")
+    keys = [key for each in objects for key in documents.texts(each, "Key")]
+    await request.bucket()
+    is_quiet = (document.findtext("Quiet") or "").strip().lower() == "true"
+    room, deleted, reports = asyncio.Semaphore(AT_ONCE), [], [""] * len(keys)
+
+    async def delete_one(number: int) -> None:
+        key, wanted = keys[number], objects[number]
+        try:
+            if any(wanted.find(name) is not None for name in _OTHER_CONDITIONS):
+                raise _other_condition()
+            if wanted.findtext("VersionId") not in (None, "", "null"):
+                raise Refusal("NoSuchVersion", "Objects have no versions here: leave VersionId out.")
+            async with room:
+                path = await _delete(request, Address(request.address.bucket, key), wanted.findtext("ETag"))
+        except (AlluxioError, Refusal) as error:
+            refusal = Refusal.of(error)
+            reports[number] = documents.group("Error", documents.fields(Key=key, Code=refusal.code, Message=str(error)))
+            return
+        deleted.extend([] if path is None else [path])
+        reports[number] = "" if is_quiet else documents.group("Deleted", documents.fields(Key=key))
+
+    async def work() -> str:
+        await asyncio.gather(*(delete_one(number) for number, key in enumerate(keys) if not key.endswith("/")))
+        # Folders come last, the innermost first: by then they may be empty.
+        for number in sorted((n for n, key in enumerate(keys) if key.endswith("/")), key=lambda n: -len(keys[n])):
+            await folders.prune(request, [path for path in deleted if path.startswith(_below(request, keys[number]))])
+            await delete_one(number)
+        await folders.prune(request, deleted)
+        return "".join(reports)
+
+    await request.answer_patiently("DeleteResult", work())
+
+
+def _below(request: Request, key: str) -> str:
+    return f"{request.address.bucket_path}/{key}"
+
+
+async def _delete(request: Request, address: Address, only_etag: str | None) -> str | None:
+    """Delete a key; return its path if that is gone now, None if nothing was there to remove."""
+    found = await request.status(address.path)
+    if found is None or found.is_directory != address.is_folder:
+        return None
+    etag = attributes.etag_of(found)
+    if only_etag is not None and not conditions.matches(only_etag, etag):
+        raise conditions.failure(etag)
+    fs, alluxio_only = request.fs, not request.settings.deletes_stored
+    if not found.is_directory or not found.length:
+        try:
+            await fs.delete(found.path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
+            return found.path
+        except NotFound:
+            return None
+        except FailedPrecondition:
+            now = await request.status(found.path)
+            if now is None or now.file_id != found.file_id:
+                return None  # replaced meanwhile: as if this request had come first
+            if not now.is_directory:
+                raise
+    if found.xattr.get(FOLDER) == WRITTEN:
+        await fs.set_attribute(found.path, xattr={FOLDER: IMPLIED})
+        return f"{found.path}/"  # its last key may have been deleted meanwhile
+    return None
+
+
+def _other_condition() -> Refusal:
+    return Refusal("NotImplemented", "The only condition for deleting is the ETag. Leave size and time out.")

@@ -1,0 +1,70 @@
+"""The directories above keys. S3 has none, so those that were created for a key are deleted with their last key."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from typing import TypeVar
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED
+from pyalluxio.proxy.s3.request import Request
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+# Another request may delete an empty directory right after this one has created it.
+ATTEMPTS_MAX = 10
+
+
+async def with_parents(request: Request, path: str, create: Callable[[], Awaitable[T]]) -> T:
+    """Return the result of `create`, which makes `path`; missing parents are created for it.
+
+    Raises:  Refusal: the bucket is missing, or a parent is a file.
+    """
+    try:
+        for _ in range(ATTEMPTS_MAX):
+            with suppress(NotFound):
+                return await create()
+            with suppress(NotFound):
+                await _create_parents(request, path)
+    except NotDirectory:
+        await request.bucket()
+        raise Refusal(
+            "ObjectParentIsFile",
+            f'"{request.address.key}" cannot be written: a part of it before a slash is an object. Here a name is '
+            "either a file or a folder; choose another key.",
+        ) from None
+    raise Refusal("SlowDown", f'The folder of "{path}" was deleted {ATTEMPTS_MAX} times in a row: try again.')
+
+
+async def _create_parents(request: Request, path: str) -> None:
+    top, missing = request.address.bucket_path, []
+    while (path := paths.parent(path)) != top and await request.status(path) is None:
+        missing.append(path)
+    if path == top:
+        await request.bucket()
+    for each in reversed(missing):
+        with suppress(AlreadyExists):
+            await request.fs.create_directory(each, write_type=request.settings.write_type, xattr={FOLDER: IMPLIED})
+
+
+async def prune(request: Request, deleted: Iterable[str]) -> None:
+    """Delete the empty directories above deleted paths that were created for keys only."""
+    top = request.address.bucket_path
+    waiting = {paths.parent(path) for path in deleted}
+    while waiting := waiting - {top}:
+        path = max(waiting, key=len)
+        waiting.remove(path)
+        try:
+            found = await request.status(path)
+            if found is not None and found.is_directory and not found.length and found.xattr.get(FOLDER) == IMPLIED:
+                alluxio_only = not request.settings.deletes_stored
+                await request.fs.delete(path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
+                waiting.add(paths.parent(path))
+        except AlluxioError as error:  # most often it has a new key; an empty one is not listed
+            log.debug("The folder %s stays: %s", path, error)

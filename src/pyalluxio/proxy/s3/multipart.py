@@ -1,0 +1,173 @@
+"""Beginning a multipart upload, its parts, listing and aborting; `completing.py` has the last step."""
+
+from __future__ import annotations
+
+import heapq
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from pyalluxio import path as paths
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.whole_file import write_whole
+from pyalluxio.errors import AlreadyExists, NotFound
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
+from pyalluxio.proxy.s3.documents import fields, group, iso_time, person
+from pyalluxio.proxy.s3.request import Request
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
+
+LISTED_MAX = 1000
+
+
+async def begin(request: Request) -> None:
+    """Begin an upload, if its user may write the object."""
+    headers, settings, address = request.exchange.headers, request.settings, request.address
+    xattr = attributes.of_request(headers, settings) | attributes.tags_of_request(headers, settings)
+    if address.is_folder:
+        raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
+    parent = paths.parent(address.new_path)
+    while parent != address.bucket_path and await request.status(parent) is None:
+        parent = paths.parent(parent)
+    await request.bucket()
+    await request.fs.check_access(parent, "-w-")
+    async with request.users.client() as own:
+        now_ms = time.time_ns() // 1_000_000
+        upload_id = await Uploads(own).begin(
+            address, request.user, attributes.filled(xattr), settings.upload_ttl_ms, now_ms
+        )
+    await request.answer(
+        "InitiateMultipartUploadResult", fields(Bucket=address.bucket, Key=address.key, UploadId=upload_id)
+    )
+
+
+@asynccontextmanager
+async def named_upload(request: Request) -> AsyncIterator[tuple[Uploads, Upload]]:
+    """Provide the upload that a request names. Raises Refusal."""
+    async with request.users.client() as own:
+        store = Uploads(own)
+        yield store, await store.get(request.exchange.query["uploadId"], request.address, request.user)
+
+
+async def put_part(request: Request) -> None:
+    """Store the body as a part, or a range of another object. It replaces an earlier part with that number."""
+    exchange, number = request.exchange, request.number("partNumber", 0)
+    if not 1 <= number <= PARTS_MAX:
+        raise Refusal("InvalidArgument", f"Invalid partNumber: {number}. Use a number from 1 to {PARTS_MAX}.")
+    async with named_upload(request) as (store, upload):
+        if copying.SOURCE in exchange.headers:
+            await _copy_part(request, store, upload, number)
+            return
+        payload = writing.payload_of(request)
+        fill, is_repeatable = await writing.filler(payload, {})
+        await _write_part(store, upload, number, fill, payload.length, is_repeatable=is_repeatable)
+    await exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
+
+
+async def _copy_part(request: Request, store: Uploads, upload: Upload, number: int) -> None:
+    source = await copying.source_of(request)
+    header = request.exchange.headers.get(f"{copying.SOURCE}-range")
+    start, end = conditions.copied_range(header, 0 if source.is_directory else source.length)
+
+    async def work() -> str:
+        fill = copying.Copier(request, source, start, end, {})
+        await _write_part(store, upload, number, fill, end - start, is_repeatable=True)
+        return copying.result(fill.etag, await store.fs.get_status(upload.path_of(number)))
+
+    await request.answer_patiently("CopyPartResult", work())
+
+
+async def _write_part(
+    store: Uploads, upload: Upload, number: int, fill: writing.Fill, length: int | None, *, is_repeatable: bool
+) -> None:
+    options = await store.part_options(upload, number, length)
+
+    async def fill_new(writer: AsyncFileWriter) -> None:
+        if length is not None:
+            writer.expect(length)
+        await fill(writer)
+
+    try:
+        writer = await store.fs.create_file(upload.path_of(number), **options)
+        if is_repeatable:
+            await write_whole(store.fs, writer, fill_new, **options)
+        else:
+            async with writer:
+                await fill_new(writer)
+    except (NotFound, AlreadyExists) as error:
+        await store.get(upload.id, upload.address, upload.user)
+        raise Refusal("ServiceUnavailable", f"Part {number} was sent twice at a time: send it again. {error}") from None
+
+
+async def abort(request: Request) -> None:
+    async with named_upload(request) as (store, upload):
+        await store.remove(upload)
+    await request.exchange.answer(204)
+
+
+async def list_parts(request: Request) -> None:
+    after, count_max = request.number("part-number-marker", 0), min(request.number("max-parts", LISTED_MAX), LISTED_MAX)
+    async with named_upload(request) as (store, upload):
+        following = [(number, part) for number, part in (await store.parts(upload)).items() if number > after]
+    listed = following[:count_max]
+    head = fields(
+        Bucket=upload.address.bucket,
+        Key=upload.address.key,
+        UploadId=upload.id,
+        StorageClass="STANDARD",
+        PartNumberMarker=after,
+        NextPartNumberMarker=listed[-1][0] if listed else after,
+        MaxParts=count_max,
+        IsTruncated=0 < count_max < len(following),
+    )
+    parts = (
+        group("Part", fields(PartNumber=number, Size=part.length), copying.result(attributes.etag_of(part), part))
+        for number, part in listed
+    )
+    await request.answer(
+        "ListPartsResult", head, person("Initiator", upload.user), person("Owner", upload.user), *parts
+    )
+
+
+async def list_uploads(request: Request) -> None:
+    """Answer with the user's uploads into a bucket, by key and age."""
+    query, coded = request.exchange.query, listing.coding_of(request)
+    prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
+    key_marker, id_marker = query.get("key-marker", ""), query.get("upload-id-marker", "")
+    count_max = min(request.number("max-uploads", LISTED_MAX), LISTED_MAX)
+    await request.bucket()
+    found: dict[tuple[str, str], Upload] = {}  # by key and id; a common prefix has no id
+    async with request.users.client() as own:
+        async for upload in uploads.Uploads(own).all():
+            (bucket, key), user = upload.address, upload.user
+            end = key.find(delimiter, len(prefix)) if delimiter else -1
+            place = (key, upload.id) if end < 0 else (key[: end + len(delimiter)], "")
+            is_after = place > (key_marker, id_marker) if id_marker else place[0] > key_marker
+            if (bucket, user) == (request.address.bucket, request.user) and key.startswith(prefix) and is_after:
+                found[place] = upload
+            if len(found) > 4 * LISTED_MAX:
+                found = {place: found[place] for place in heapq.nsmallest(count_max + 1, found)}
+    listed = heapq.nsmallest(count_max, found)
+    last_key, last_id = listed[-1] if listed else ("", "")
+    head = fields(
+        Bucket=request.address.bucket,
+        KeyMarker=coded(key_marker),
+        UploadIdMarker=id_marker,
+        NextKeyMarker=coded(last_key),
+        NextUploadIdMarker=last_id,
+        Prefix=coded(prefix),
+        Delimiter=coded(delimiter) or None,
+        MaxUploads=count_max,
+        EncodingType=query.get("encoding-type"),
+        IsTruncated=0 < count_max < len(found),
+    )
+    people = person("Initiator", request.user) + person("Owner", request.user) + fields(StorageClass="STANDARD")
+    begun = (
+        group(
+            "Upload", fields(Key=coded(key), UploadId=its_id, Initiated=iso_time(found[key, its_id].began_ms)), people
+        )
+        for key, its_id in listed
+        if its_id
+    )
+    prefixes = (group("CommonPrefixes", fields(Prefix=coded(key))) for key, its_id in listed if not its_id)
+    await request.answer("ListMultipartUploadsResult", head, *begun, *prefixes)

@@ -1,0 +1,82 @@
+"""Buckets and keys as paths; pure. A name that the cluster would read as another one is refused, never changed."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from pyalluxio import path as paths
+from pyalluxio.proxy.refusal import Refusal
+
+# The folder in which 2.9 keeps its uploads, too.
+BOOKKEEPING = ".alluxio_s3_api_metadata"
+KEY_BYTES_MAX = 1024
+_AMAZON_BUCKET = re.compile(r"(?!\d+\.\d+\.\d+\.\d+$)(?!.*(\.\.|\.-|-\.))[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
+_NOT_TEXT = re.compile("[\0\ud800-\udfff]")
+
+
+class Address(NamedTuple):
+    """What a request is about; without a key a bucket, and without both the service."""
+
+    bucket: str
+    key: str = ""
+
+    @classmethod
+    def of(cls, path: str) -> Address:
+        """Read `/bucket/key`."""
+        bucket, _, key = path.removeprefix("/").partition("/")
+        return cls(bucket, key)
+
+    @property
+    def bucket_path(self) -> str:
+        """The directory of the bucket; as in 2.9, `a:b` stands for `/a/b`. Raises Refusal."""
+        names = self.bucket.split(":")
+        why = problem_of(names) or (f"{BOOKKEEPING} is the proxy's own folder" if names[0] == BOOKKEEPING else "")
+        if why or "/" in self.bucket:
+            raise Refusal("InvalidBucketName", f"Invalid bucket name {self.bucket[:80]!r}: {why or 'it has a slash'}.")
+        return "/" + "/".join(names)
+
+    @property
+    def is_folder(self) -> bool:
+        return self.key.endswith("/")
+
+    @property
+    def path(self) -> str | None:
+        """The file, or for a key that ends with a slash the directory; None if there can be none. Raises Refusal."""
+        bucket_path, below = self.bucket_path, self.key.removesuffix("/")
+        is_valid = len(below) <= paths.CHARACTERS_MAX // 2 and not problem_of(below.split("/"))
+        return f"{bucket_path}/{below}" if is_valid else None
+
+    @property
+    def new_path(self) -> str:
+        """The path of an object that is to be written. Raises Refusal."""
+        length = len(self.key.encode("utf-8", "surrogateescape"))
+        if length > KEY_BYTES_MAX:
+            raise Refusal("KeyTooLongError", f"The key has {length} bytes, and may have {KEY_BYTES_MAX}: shorten it.")
+        path = self.path
+        if path is None:
+            why = problem_of(self.key.removesuffix("/").split("/"))
+            raise Refusal("InvalidArgument", f"The key {self.key!r} cannot be a path: {why}. Choose another key.")
+        return path
+
+
+def problem_of(names: list[str]) -> str:
+    """Return why these cannot be the names of a path; empty if they can."""
+    for name in names:
+        if name in ("", ".", ".."):
+            return 'a name between slashes must not be empty, "." or ".."'
+        if _NOT_TEXT.search(name):
+            return "names are UTF-8 without NUL"
+        if why := paths.problem_of_new_name(name):
+            return f"in Alluxio {why}"
+    return ""
+
+
+def require_amazon_bucket(name: str) -> None:
+    """Raise Refusal for a bucket name that Amazon does not allow."""
+    if not _AMAZON_BUCKET.fullmatch(name):
+        raise Refusal(
+            "InvalidBucketName",
+            f"Invalid bucket name {name[:80]!r}: use 3 to 63 small letters, digits, dots and hyphens, with a letter or "
+            "digit at both ends.",
+        )

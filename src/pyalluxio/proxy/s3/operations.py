@@ -1,0 +1,89 @@
+"""Which operation a request is. What is not supported is refused, never answered as if it were something else."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import buckets, completing, copying, deleting, listing, multipart, reading, tagging, writing
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.request import Request
+
+Operation = Callable[[Request], Awaitable[None]]
+
+# By method, and the parameter that selects the operation.
+_OF_SERVICE: dict[tuple[str, str], Operation] = {("GET", ""): buckets.list_buckets}
+_OF_BUCKET: dict[tuple[str, str], Operation] = {
+    ("GET", ""): listing.list_objects,
+    ("GET", "versions"): listing.list_versions,
+    ("GET", "uploads"): multipart.list_uploads,
+    ("GET", "location"): buckets.location,
+    ("GET", "versioning"): buckets.versioning,
+    ("GET", "tagging"): tagging.get,
+    ("HEAD", ""): buckets.head,
+    ("PUT", ""): buckets.create,
+    ("PUT", "tagging"): tagging.put,
+    ("POST", "delete"): deleting.delete_many,
+    ("DELETE", ""): buckets.delete,
+    ("DELETE", "tagging"): tagging.delete,
+}
+_OF_OBJECT: dict[tuple[str, str], Operation] = {
+    ("GET", ""): reading.get,
+    ("GET", "uploadId"): multipart.list_parts,
+    ("GET", "tagging"): tagging.get,
+    ("HEAD", ""): reading.get,
+    ("PUT", ""): writing.put,
+    ("PUT", "uploadId"): multipart.put_part,
+    ("PUT", "tagging"): tagging.put,
+    ("POST", "uploads"): multipart.begin,
+    ("POST", "uploadId"): completing.complete,
+    ("DELETE", ""): deleting.delete,
+    ("DELETE", "uploadId"): multipart.abort,
+    ("DELETE", "tagging"): tagging.delete,
+}
+# Every other parameter selects an operation: `DELETE /bucket?policy` must not delete the bucket.
+_OPTIONS = frozenset({"x-id", "versionId", "AWSAccessKeyId", "Expires", "Signature", "content-type", "content-md5"})
+_READING_OPTIONS = frozenset(
+    {
+        *("bucket-region", "continuation-token", "delimiter", "encoding-type", "fetch-owner", "list-type", "prefix"),
+        *("key-marker", "marker", "part-number-marker", "start-after", "upload-id-marker", "version-id-marker"),
+        *("max-buckets", "max-keys", "max-parts", "max-uploads", "partNumber"),
+    }
+)
+_OPTION_PREFIXES = ("x-amz-", "response-")
+# Ignoring one of these would store something else than the client believes.
+_UNSUPPORTED_HEADERS = (
+    "x-amz-server-side-encryption",
+    "x-amz-copy-source-server-side-encryption",
+    "x-amz-object-lock-",
+    "x-amz-write-offset-bytes",
+    "x-amz-rename-source",
+)
+
+
+def of(exchange: Exchange, address: Address) -> Operation:
+    """Return the operation. Raises Refusal."""
+    method, query = exchange.method, exchange.query
+    selectors = sorted(name for name in query if not _is_option(name, method))
+    if method == "PUT" and selectors == ["partNumber", "uploadId"]:
+        selectors = ["uploadId"]
+    table = _OF_OBJECT if address.key else _OF_BUCKET if address.bucket else _OF_SERVICE
+    operation = table.get((method, "&".join(selectors)))
+    if operation is None and selectors:
+        raise Refusal("NotImplemented", f"{method} with ?{'&'.join(selectors)[:80]} is not supported by this proxy.")
+    if operation is None:
+        raise Refusal("MethodNotAllowed", f"{method} is not supported for {exchange.raw_path[:80]}.")
+    if query.get("versionId", "null") != "null":
+        raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
+    unsupported = next((name for name in exchange.headers if name.startswith(_UNSUPPORTED_HEADERS)), None)
+    if exchange.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true":
+        unsupported = "x-amz-bucket-object-lock-enabled"
+    if unsupported is not None:
+        raise Refusal("NotImplemented", f"The header {unsupported} is not supported by this proxy: leave it out.")
+    return copying.copy if operation is writing.put and copying.SOURCE in exchange.headers else operation
+
+
+def _is_option(name: str, method: str) -> bool:
+    is_for_reading = method in ("GET", "HEAD") and name in _READING_OPTIONS
+    return is_for_reading or name in _OPTIONS or name.lower().startswith(_OPTION_PREFIXES)

@@ -1,0 +1,68 @@
+"""GetObject and HeadObject."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_reader import FileReplaced
+from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
+from pyalluxio.proxy import file_content
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, conditions, documents
+from pyalluxio.proxy.s3.conditions import Verdict
+from pyalluxio.proxy.s3.request import Request
+
+ATTEMPTS_MAX = 5
+
+
+async def get(request: Request) -> None:
+    """Send an object or a range of it. If it is replaced before the first byte, the new one is sent."""
+    for attempts_left in reversed(range(ATTEMPTS_MAX)):
+        try:
+            await _send(request, await request.object())
+            return
+        except (FileReplaced, FileIncomplete, IsDirectory, NotFound):
+            if request.exchange.has_answered or not attempts_left:
+                raise
+
+
+async def _send(request: Request, status: FileInfo) -> None:
+    exchange = request.exchange
+    etag, modified_ms = attributes.etag_of(status), status.last_modification_time_ms
+    headers = {"etag": f'"{etag}"', "last-modified": documents.http_time(modified_ms)}
+    verdict = conditions.verdict(exchange.headers, etag, modified_ms)
+    if verdict is Verdict.FAILED:
+        raise conditions.failure(etag)
+    if verdict is Verdict.NOT_MODIFIED:
+        await exchange.answer(304, headers=headers)
+        return
+    if request.number("partNumber", 1) != 1:
+        raise Refusal("InvalidPartNumber", "A complete object has one part here: ask for a Range instead.")
+    length = 0 if status.is_directory else status.length
+    headers |= attributes.headers_of(status.xattr) | _overrides(exchange.query)
+    headers["accept-ranges"] = "bytes"
+    # An object is a user's text: a browser must not run it as a page of this address, which also has other calls.
+    headers["content-security-policy"] = "sandbox"
+    part = conditions.wanted_range(exchange.headers, length, etag, modified_ms)
+    start, end = part or (0, length)
+    if part is not None:
+        headers["content-range"] = f"bytes {start}-{end - 1}/{length}"
+    code = 200 if part is None else 206
+    if exchange.method == "HEAD":
+        await exchange.answer(code, headers={**headers, "content-length": str(end - start)})
+    else:
+        await file_content.send(
+            exchange, code, headers, file_content.pieces(request.fs, status, start, end), end - start
+        )
+
+
+def _overrides(query: Mapping[str, str]) -> dict[str, str]:
+    """Return the headers that the parameters `response-…` ask for. Raises Refusal."""
+    found = {}
+    for name in ("content-type", *attributes.KEPT_HEADERS) if query else ():
+        if (text := query.get(f"response-{name}")) is not None:
+            found[name] = text.encode("utf-8", "surrogateescape").decode("latin-1").strip(" \t")
+            if not attributes.is_header_value(found[name]):
+                raise Refusal("InvalidArgument", f"response-{name} has a control character: remove it.")
+    return found

@@ -1,0 +1,127 @@
+"""An S3 request with its user's client, and what all operations do with one."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Coroutine, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+from xml.etree.ElementTree import Element
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
+from pyalluxio.proxy import file_content
+from pyalluxio.proxy.exchange import ClientGone, Exchange
+from pyalluxio.proxy.payload import Payload
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, documents
+from pyalluxio.proxy.s3.names import Address
+from pyalluxio.proxy.s3.settings import Settings
+from pyalluxio.proxy.signatures import Chain
+from pyalluxio.proxy.users import Users
+
+log = logging.getLogger(__name__)
+
+# Enough for 10,000 parts, or 1,000 keys of the longest kind.
+DOCUMENT_BYTES_MAX = 4 << 20
+# Clients give up on a silent connection after 30 or 60 seconds.
+BLANK_EVERY_S = 10.0
+NUMBER_MAX = (1 << 31) - 1
+
+
+@dataclass(slots=True)
+class Request:
+    """What an operation works with; `fs` acts as `user`."""
+
+    exchange: Exchange
+    address: Address
+    user: str
+    fs: AsyncFileSystem
+    users: Users
+    settings: Settings
+    chain: Chain | None
+
+    def payload(self) -> Payload:
+        """Return the body. Raises Refusal."""
+        return Payload(self.exchange, self.chain)
+
+    async def document(self, tag: str, *, has_checksums: bool = True) -> Element:
+        """Return the body as XML. Raises Refusal."""
+        payload = Payload(self.exchange, self.chain, has_checksums=has_checksums)
+        return documents.parse(await payload.whole(DOCUMENT_BYTES_MAX), tag)
+
+    def number(self, name: str, default: int) -> int:
+        """Return a parameter of the query. Raises Refusal."""
+        text = self.exchange.query.get(name) or str(default)
+        if not (text.isascii() and text.isdigit() and len(text) < 19 and int(text) <= NUMBER_MAX):
+            raise Refusal("InvalidArgument", f"Invalid {name}: {text[:40]!r}. Use a number from 0 to {NUMBER_MAX}.")
+        return int(text)
+
+    # --- finding ----------------------------------------------------------------------------------------------------
+
+    async def status(self, path: str | None) -> FileInfo | None:
+        """Return the status of a path, if it exists."""
+        try:
+            return None if path is None else await self.fs.get_status(path)
+        except (NotFound, NotDirectory):
+            return None
+
+    async def bucket(self, address: Address | None = None) -> FileInfo:
+        """Return the directory of a bucket, by default the request's. Raises Refusal."""
+        address = address or self.address
+        found = await self.status(address.bucket_path)
+        if found is None or not found.is_directory:
+            raise Refusal("NoSuchBucket", f'There is no bucket "{address.bucket}": create it, or check its name.')
+        return found
+
+    async def object(self, address: Address | None = None) -> FileInfo:
+        """Return the file or directory of a key, by default the request's. Raises Refusal; PermissionDenied."""
+        address = address or self.address
+        found = await self.status(address.path)
+        if found is not None and found.is_directory == address.is_folder and is_object(found):
+            await file_content.require_readable(self.fs, found, self.user)
+            return found
+        if found is None:
+            await self.bucket(address)
+        raise Refusal("NoSuchKey", f'There is no key "{address.key}" in the bucket "{address.bucket}".')
+
+    # --- answering --------------------------------------------------------------------------------------------------
+
+    async def answer(self, tag: str, *content: str, headers: Mapping[str, str] | None = None) -> None:
+        """Answer with a document."""
+        body = documents.DECLARATION + documents.root(tag, *content)
+        await self.exchange.answer(200, body, {**documents.HEADERS, **(headers or {})})
+
+    async def answer_patiently(self, tag: str, work: Coroutine[Any, Any, str]) -> None:
+        """Answer with the document that `work` returns, and send blanks while it takes long.
+
+        As at Amazon, the status is then 200 even if the document is an error.
+        """
+        task, exchange = asyncio.ensure_future(work), self.exchange
+        try:
+            if (await asyncio.wait([task], timeout=BLANK_EVERY_S))[0]:
+                await self.answer(tag, task.result())
+                return
+            await exchange.begin(200, documents.HEADERS)
+            await exchange.send(documents.DECLARATION)
+            while not (await asyncio.wait([task], timeout=BLANK_EVERY_S))[0]:
+                with suppress(ClientGone):  # its next attempt finds the work done
+                    await exchange.send(b" ")
+            try:
+                body = documents.root(tag, task.result())
+            except (AlluxioError, Refusal) as error:
+                log.warning("%s %s failed: %s", exchange.method, exchange.raw_path, error)
+                body = documents.of_refusal(Refusal.of(error), exchange.path, exchange.request_id)
+            await exchange.send(body, is_last=True)
+        finally:
+            task.cancel()
+
+
+def is_object(status: FileInfo) -> bool:
+    """Return whether S3 shows a file or directory as an object."""
+    if status.is_directory:
+        return attributes.is_object(status.xattr.get(attributes.FOLDER, b""), status.length)
+    return status.is_completed

@@ -1,0 +1,49 @@
+"""The properties of the S3 interface."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import ConfigurationError
+
+_KEY = "alluxio.proxy.s3."
+DELETE_TYPES = ("ALLUXIO_AND_UFS", "ALLUXIO_ONLY")
+# Without the cleaner of 2.9, uploads would stay for ever.
+UPLOAD_TTL_MS = 7 * 86_400_000
+
+
+class Settings(NamedTuple):
+    """How objects are stored, and the limits that are checked."""
+
+    write_type: str = "CACHE_THROUGH"
+    deletes_stored: bool = True
+    part_bytes_min: int = 5 << 20
+    metadata_bytes_max: int = 2 << 10
+    limits_tags: bool = True
+    limits_bucket_names: bool = False
+    upload_ttl_ms: int = UPLOAD_TTL_MS
+
+    @classmethod
+    def of(cls, conf: Configuration) -> Settings:
+        """Read the properties. Raises ConfigurationError."""
+        write_type, delete_type = conf.enum(_KEY + "writetype"), conf.text(_KEY + "deletetype").upper()
+        if write_type == "NONE":
+            raise ConfigurationError(f"{_KEY}writetype is NONE, which writes nothing: set it to CACHE_THROUGH.")
+        if delete_type not in DELETE_TYPES:
+            raise ConfigurationError(f"{_KEY}deletetype is {delete_type}: set it to {' or '.join(DELETE_TYPES)}.")
+        cleans = conf.boolean(_KEY + "multipart.upload.cleaner.enabled")
+        return cls(
+            write_type=write_type,
+            deletes_stored=delete_type == DELETE_TYPES[0],
+            part_bytes_min=conf.size_bytes(_KEY + "complete.multipart.upload.min.part.size"),
+            metadata_bytes_max=conf.size_bytes(_KEY + "header.metadata.max.size"),
+            limits_tags=conf.boolean(_KEY + "tagging.restrictions.enabled"),
+            limits_bucket_names=conf.boolean(_KEY + "bucket.naming.restrictions.enabled"),
+            upload_ttl_ms=conf.duration_ms(_KEY + "multipart.upload.cleaner.timeout") if cleans else UPLOAD_TTL_MS,
+        )
+
+    @property
+    def writes_through(self) -> bool:
+        """Whether an object must be in the under storage before its request is answered."""
+        return self.write_type in ("CACHE_THROUGH", "THROUGH")

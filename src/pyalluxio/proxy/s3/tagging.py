@@ -1,0 +1,34 @@
+"""The tags of objects and buckets."""
+
+from __future__ import annotations
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes
+from pyalluxio.proxy.s3.request import DOCUMENT_BYTES_MAX, Request
+
+
+async def get(request: Request) -> None:
+    tags = attributes.tags_of((await _tagged(request)).xattr)
+    if not tags and not request.address.key:
+        raise Refusal("NoSuchTagSet", f'The bucket "{request.address.bucket}" has no tags.')
+    await request.answer("Tagging", attributes.tag_set(tags))
+
+
+async def put(request: Request) -> None:
+    tags = attributes.tags_in(await request.payload().whole(DOCUMENT_BYTES_MAX))
+    count_max = attributes.OBJECT_TAGS_MAX if request.address.key else attributes.BUCKET_TAGS_MAX
+    xattr = attributes.of_tags(tags, count_max, request.settings)
+    await request.fs.set_attribute((await _tagged(request)).path, xattr=xattr)
+    await request.exchange.answer(200 if request.address.key else 204)
+
+
+async def delete(request: Request) -> None:
+    found = await _tagged(request)
+    if found.xattr.get(attributes.TAGS):
+        await request.fs.set_attribute(found.path, xattr={attributes.TAGS: b""})
+    await request.exchange.answer(204)
+
+
+async def _tagged(request: Request) -> FileInfo:
+    return await (request.object() if request.address.key else request.bucket())

@@ -1,0 +1,158 @@
+"""Multipart uploads in progress. They are in the cluster, so every proxy can continue one.
+
+    /.alluxio_s3_api_metadata/multipart/<id>/        attributes: the object's, and `s3_upload`; it has a TTL
+                                             00001   a file for each part, with its ETag
+
+All of it belongs to the proxy's own user. Only the user who began an upload can see or change it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import secrets
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from pyalluxio.client.file_info import FileInfo, WorkerInfo
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.policy import Locality, Policy
+from pyalluxio.errors import NotFound, PermissionDenied
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, HEADERS, TAGS
+from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
+
+FOLDER = f"/{BOOKKEEPING}/multipart"
+RECORD = "s3_upload"  # JSON: bucket, key, user
+PARTS_MAX = 10_000
+# A part is one block, which the object takes over. A larger part has blocks of this size.
+BLOCK_BYTES_MAX = 256 << 20
+# After this time a part is persisted, so that a slow or abandoned upload does not hold on to the cache.
+CACHED_MS = 10 * 60_000
+# While an upload is completed, its blocks count twice; other files need space, too.
+SHARE_OF_WORKER_MAX = 1 / 3
+_ID = re.compile(r"[0-9a-f]{32}")
+
+
+class Upload(NamedTuple):
+    """An upload that was begun; `xattr` is for the object."""
+
+    id: str
+    address: Address
+    user: str
+    began_ms: int
+    xattr: Mapping[str, bytes]
+
+    @property
+    def folder(self) -> str:
+        return f"{FOLDER}/{self.id}"
+
+    def path_of(self, number: int) -> str:
+        return f"{self.folder}/{number:05d}"
+
+
+@dataclass(slots=True)
+class SameWorker(Policy):
+    """Every proxy picks the same worker for all parts of an upload, which can then persist the object by itself."""
+
+    upload_id: str
+
+    def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
+        return max(candidates, key=lambda each: hashlib.sha256(f"{self.upload_id} {each.address}".encode()).digest())
+
+
+class Uploads:
+    """The uploads of the cluster, through the client of the proxy's own user."""
+
+    def __init__(self, fs: AsyncFileSystem) -> None:
+        self.fs = fs
+
+    async def begin(self, address: Address, user: str, xattr: Mapping[str, bytes], ttl_ms: int, now_ms: int) -> str:
+        """Record an upload and return its id; ids sort by time. Raises Refusal."""
+        upload_id = f"{now_ms:012x}{secrets.token_hex(10)}"
+        record = json.dumps([*address, user]).encode()
+        options: dict[str, Any] = {"mode": 0o700, "write_type": "MUST_CACHE"}
+
+        async def create() -> None:
+            own = {**xattr, RECORD: record}
+            await self.fs.create_directory(
+                f"{FOLDER}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
+            )
+
+        try:
+            try:
+                await create()
+            except NotFound:
+                await self.fs.create_directory(FOLDER, recursive=True, allow_exists=True, ttl_ms=-1, **options)
+                await create()
+        except PermissionDenied as error:
+            raise Refusal(
+                "AccessDenied",
+                f"The proxy cannot keep uploads in {FOLDER}: create that directory, and give it to the user who runs "
+                f"the proxy. {error}",
+            ) from None
+        return upload_id
+
+    async def get(self, upload_id: str, address: Address, user: str) -> Upload:
+        """Return an upload of this user for this key. Raises Refusal."""
+        with suppress(NotFound):
+            if _ID.fullmatch(upload_id):
+                found = _upload_of(await self.fs.get_status(f"{FOLDER}/{upload_id}", **_KNOWN))
+                if found is not None and (found.address, found.user) == (address, user):
+                    return found
+        raise missing(upload_id)
+
+    async def all(self) -> AsyncIterator[Upload]:
+        """Yield every upload."""
+        with suppress(NotFound):
+            async for status in self.fs.iterate_status(FOLDER, exclude_mount_info=True, **_KNOWN):
+                if (found := _upload_of(status)) is not None:
+                    yield found
+
+    async def parts(self, upload: Upload) -> dict[int, FileInfo]:
+        """Return the complete parts by number, in order. Raises Refusal."""
+        try:
+            listed = await self.fs.list_status(upload.folder, **_KNOWN)
+        except NotFound:
+            raise missing(upload.id) from None
+        return {int(part.name): part for part in listed if part.is_completed and part.name.isdecimal()}
+
+    async def part_options(self, upload: Upload, number: int, length: int | None) -> dict[str, Any]:
+        """Return the options of `create_file` for a part; those of a very large upload go to the under storage."""
+        policy, workers = SameWorker(upload.id), await self.fs.context.workers()
+        room = policy.pick(workers, Locality(frozenset())).capacity_bytes * SHARE_OF_WORKER_MAX if workers else 0
+        options: dict[str, Any] = {"overwrite": True, "length_bytes": length, "ttl_ms": -1, "mode": 0o600}
+        if length is None or number * length > room:
+            return options | {"write_type": "THROUGH"}
+        # With one byte to spare, the master adds the block when it creates the file.
+        options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
+        return options | {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": CACHED_MS, "policy": policy}
+
+    async def remove(self, upload: Upload) -> None:
+        """Delete an upload with its parts."""
+        with suppress(NotFound):
+            await self.fs.delete(upload.folder, recursive=True, unchecked=True)
+
+
+# Only proxies write here, so the under storage has nothing to add.
+_KNOWN: dict[str, Any] = {"load_metadata_type": "NEVER", "sync_interval_ms": -1}
+
+
+def missing(upload_id: str) -> Refusal:
+    return Refusal(
+        "NoSuchUpload",
+        f"This user has no upload {upload_id[:64]!r} for this key: it was completed, aborted or too old. "
+        "Begin a new one.",
+    )
+
+
+def _upload_of(status: FileInfo) -> Upload | None:
+    try:
+        bucket, key, user = json.loads(status.xattr[RECORD])
+    except (KeyError, ValueError, TypeError):
+        return None
+    xattr = {name: status.xattr[name] for name in (CONTENT_TYPE, HEADERS, TAGS) if name in status.xattr}
+    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr)

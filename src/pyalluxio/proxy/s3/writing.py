@@ -1,0 +1,176 @@
+"""PutObject, and how every object is written. It appears with its whole content and its attributes, or not at all."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any
+
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.whole_file import write_whole
+from pyalluxio.errors import AlreadyExists, DirectoryExists, NotFound
+from pyalluxio.proxy.exchange import ClientGone
+from pyalluxio.proxy.payload import Payload
+from pyalluxio.proxy.refusal import Refusal
+from pyalluxio.proxy.s3 import attributes, conditions, folders
+from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
+from pyalluxio.proxy.s3.request import Request
+
+# Up to this length, the body is received first: then a failed worker or another writer costs the client no request.
+HELD_BYTES_MAX = 1 << 20
+ATTEMPTS_MAX = 5
+
+Fill = Callable[[AsyncFileWriter], Awaitable[None]]
+
+
+async def put(request: Request) -> None:
+    """Store the body as an object."""
+    headers, settings = request.exchange.headers, request.settings
+    xattr = attributes.of_request(headers, settings) | attributes.tags_of_request(headers, settings)
+    payload = payload_of(request)
+    if request.address.is_folder:
+        if payload.length:
+            raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
+        await payload.whole(0)
+        await write_folder(request, xattr)
+    else:
+        fill, is_repeatable = await filler(payload, xattr)
+        await write_object(request, fill, payload.length, is_repeatable=is_repeatable)
+    await request.exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
+
+
+def payload_of(request: Request) -> Payload:
+    """Return the body of an object or part. Raises Refusal."""
+    if not request.exchange.headers.keys() & {"content-length", "transfer-encoding"}:
+        raise Refusal("MissingContentLength", "The request has no Content-Length: send 0 for an empty object.")
+    return request.payload()
+
+
+async def filler(payload: Payload, xattr: Mapping[str, bytes]) -> tuple[Fill, bool]:
+    """Return the function that writes a body with its ETag, and whether it may be called again."""
+    is_small = payload.length is not None and payload.length <= HELD_BYTES_MAX
+    held = await payload.whole(HELD_BYTES_MAX) if is_small else None
+
+    async def fill(writer: AsyncFileWriter) -> None:
+        if held is not None:
+            await writer.write(held)
+        else:
+            async for piece in payload.pieces():
+                await writer.write(piece)
+        writer.set_xattr({**attributes.filled(xattr), ETAG: payload.md5.encode()})
+
+    return fill, is_small
+
+
+async def fill_with(writer: AsyncFileWriter, content: AsyncIterator[bytes], xattr: Mapping[str, bytes]) -> str:
+    """Write content, give the file these attributes, and return its ETag; without one among them, it is the MD5."""
+    md5 = None if xattr.get(ETAG) else hashlib.md5(usedforsecurity=False)
+    async for piece in content:
+        await writer.write(piece)
+        if md5 is not None:
+            md5.update(piece)
+    etag = xattr[ETAG].decode() if md5 is None else md5.hexdigest()
+    writer.set_xattr({**attributes.filled(xattr), ETAG: etag.encode()})
+    return etag
+
+
+async def write_object(
+    request: Request, fill: Fill, length: int | None, *, is_repeatable: bool, **options: Any
+) -> AsyncFileWriter:
+    """Create or replace the request's object; return the writer of its last attempt.
+
+    options  of `create_file`
+
+    Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.
+    """
+    path, only_new = request.address.new_path, is_only_new(request)
+    options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
+    options |= {"overwrite": not only_new, "length_bytes": length}
+    used: list[AsyncFileWriter] = []
+
+    async def fill_new(writer: AsyncFileWriter) -> None:
+        used.append(writer)
+        if length is not None:
+            writer.expect(length)
+        await fill(writer)
+
+    for _ in range(ATTEMPTS_MAX):
+        try:
+            writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
+            if is_repeatable:
+                await write_whole(request.fs, writer, fill_new, **options)
+            else:
+                async with writer:
+                    await fill_new(writer)
+            return used[-1]
+        except DirectoryExists:
+            if not await _removed_empty_folder(request, path):
+                raise _is_folder(request) from None
+        except (AlreadyExists, NotFound) as error:
+            if only_new and isinstance(error, AlreadyExists):
+                raise await _exists(request, path) from None
+            last = error
+        except (Refusal, ClientGone):
+            if used:
+                await folders.prune(request, [path])
+            raise
+        if used and not is_repeatable:
+            break
+    else:
+        last = AlreadyExists(f"That happened {ATTEMPTS_MAX} times.")
+    raise Refusal("ServiceUnavailable", f'Another client changed "{path}" while it was written: try again. {last}')
+
+
+def is_only_new(request: Request) -> bool:
+    """Return whether an existing object must stay. Raises Refusal: a condition that cannot be kept."""
+    headers = request.exchange.headers
+    if "if-match" in headers or headers.get("if-none-match", "*").strip('"') != "*":
+        raise Refusal("NotImplemented", "The only condition for writing is If-None-Match: *. Leave others out.")
+    return "if-none-match" in headers
+
+
+async def write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
+    """Create the directory of a key that ends with a slash, or make an existing one an object."""
+    fs, path, only_new = request.fs, request.address.new_path, is_only_new(request)
+    xattr = {**xattr, FOLDER: WRITTEN}
+
+    async def create() -> None:
+        try:
+            await fs.create_directory(path, write_type=request.settings.write_type, xattr=attributes.filled(xattr))
+        except AlreadyExists:
+            found = await fs.get_status(path)
+            if not found.is_directory:
+                raise Refusal("ObjectParentIsFile", f'"{path}" is a file, and cannot be a folder, too.') from None
+            if only_new and found.xattr.get(FOLDER) == WRITTEN:
+                raise conditions.failure(attributes.ETAG_OF_NOTHING) from None
+            if any(found.xattr.get(name, b"") != value for name, value in xattr.items()):
+                await fs.set_attribute(path, xattr=xattr)
+
+    await folders.with_parents(request, path, create)
+
+
+async def _removed_empty_folder(request: Request, path: str) -> bool:
+    """Delete a directory that no client can see, left by a failed request; return whether the path is free now."""
+    await folders.prune(request, [f"{path}/"])
+    return await request.status(path) is None
+
+
+async def _exists(request: Request, path: str) -> Refusal:
+    found = await request.status(path)
+    if found is not None and found.is_directory:
+        return _is_folder(request)
+    if found is not None and found.is_completed:
+        return conditions.failure(attributes.etag_of(found))
+    return Refusal(
+        "ConditionalRequestConflict", f'Another client is writing "{path}": try again, or delete it if that one died.'
+    )
+
+
+def _is_folder(request: Request) -> Refusal:
+    key = request.address.key
+    return Refusal(
+        "ObjectExistsAsDirectory",
+        f'"{key}" cannot be written while there is a folder "{key}/". Here a name is either a file or a folder; choose '
+        "another key.",
+    )

@@ -1,0 +1,265 @@
+"""Checks the signatures of requests: version 4, and for presigned URLs also version 2, which boto3 uses by default.
+
+botocore computes each signature as it would for a client. This module selects what the client says that it has signed.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from types import SimpleNamespace
+from typing import Any, NamedTuple
+from urllib.parse import SplitResult, quote
+
+from botocore.auth import HmacV1Auth, SigV4Auth
+from botocore.compat import HTTPHeaders
+from botocore.credentials import Credentials
+
+from pyalluxio.proxy.access_keys import Key
+from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.refusal import Refusal
+
+ALGORITHM = "AWS4-HMAC-SHA256"
+UNSIGNED = "UNSIGNED-PAYLOAD"
+OF_NOTHING = hashlib.sha256().hexdigest()
+SKEW_MAX_S = 15 * 60
+EXPIRES_MAX_S = 7 * 86_400
+_TIME = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z", re.ASCII)
+_FIELD = re.compile(r"(Credential|SignedHeaders|Signature)=([^,\s]*)")
+_BLANKS = re.compile(r"[ \t]+")
+
+KeyOf = Callable[[str], Key | None]
+
+
+class Chain:
+    """The signatures of a body's chunks: each one signs its chunk and the signature before it."""
+
+    def __init__(self, signer: Any, request: Any, first: str) -> None:
+        self._signer = signer
+        self._request = request
+        self._previous = first
+
+    def check_chunk(self, sha256: str, signature: str) -> None:
+        """Check the next chunk by its hash. Raises Refusal."""
+        self._check("PAYLOAD", f"{OF_NOTHING}\n{sha256}", signature)
+
+    def check_trailer(self, sha256: str, signature: str) -> None:
+        """Check the headers that follow the last chunk. Raises Refusal."""
+        self._check("TRAILER", sha256, signature)
+
+    def _check(self, kind: str, hashes: str, signature: str) -> None:
+        time, scope = self._request.context["timestamp"], self._signer.credential_scope(self._request)
+        text = f"{ALGORITHM}-{kind}\n{time}\n{scope}\n{self._previous}\n{hashes}"
+        self._previous = self._signer.signature(text, self._request)
+        if not _is_same(self._previous, signature):
+            raise Refusal("SignatureDoesNotMatch", "A chunk of the body does not match its signature: send it again.")
+
+
+class Caller(NamedTuple):
+    """The user of a request, None for the proxy's own; `chain` checks a body with signed chunks."""
+
+    user: str | None
+    chain: Chain | None = None
+
+
+class _Claim(NamedTuple):
+    """What a request says about its signature of version 4."""
+
+    access_key: str
+    region: str
+    service: str
+    time: str
+    signed_names: list[str]
+    signature: str
+    payload: str
+
+
+def is_signed(exchange: Exchange) -> bool:
+    """Return whether a request names an access key."""
+    query = exchange.query
+    return "authorization" in exchange.headers or "X-Amz-Credential" in query or "AWSAccessKeyId" in query
+
+
+def unchecked(exchange: Exchange) -> Caller:
+    """Return the user of a request where there are no keys: as in 2.9, the access key is the user's name."""
+    header = exchange.headers.get("authorization", "")
+    if header.startswith("AWS "):
+        return Caller(header[4:].partition(":")[0] or None)
+    credential = dict(_FIELD.findall(header)).get("Credential") or exchange.query.get("X-Amz-Credential", "")
+    return Caller(credential.partition("/")[0] or exchange.query.get("AWSAccessKeyId") or None)
+
+
+def checked(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
+    """Return the user whose key has signed a request; the reader of the body checks its hash. Raises Refusal."""
+    if "authorization" in exchange.headers:
+        claim = _of_header(exchange, now_s)
+    elif "X-Amz-Credential" in exchange.query:
+        claim = _of_query(exchange, now_s)
+    elif "AWSAccessKeyId" in exchange.query:
+        return _of_version_2(exchange, key_of, now_s)
+    else:
+        raise Refusal("AccessDenied", "The request is not signed: give your client an access key of this proxy.")
+    key = _key(key_of, claim.access_key)
+    unsigned = [name for name in exchange.headers if _must_be_signed(name) and name not in claim.signed_names]
+    if unsigned:
+        raise Refusal("AccessDenied", f"These headers must be signed, or left out: {', '.join(unsigned)}.")
+    signer = SigV4Auth(Credentials(claim.access_key, key.secret), claim.service, claim.region)
+    request = SimpleNamespace(context={"timestamp": claim.time})
+    # Clients sign the path as Amazon spells it, or as they send it.
+    for path in dict.fromkeys((_quoted(exchange.path, "/"), exchange.raw_path)):
+        text = signer.string_to_sign(request, _canonical(exchange, path, claim))
+        if _is_same(signer.signature(text, request), claim.signature):
+            return Caller(key.user, Chain(signer, request, claim.signature))
+    raise _mismatch(claim.access_key)
+
+
+def _must_be_signed(name: str) -> bool:
+    return name == "host" or (name.startswith("x-amz-") and name not in ("x-amz-content-sha256", "x-amz-user-agent"))
+
+
+def _canonical(exchange: Exchange, path: str, claim: _Claim) -> str:
+    pairs = sorted((_quoted(name), _quoted(value)) for name, value in exchange.parameters if name != "X-Amz-Signature")
+    headers = "".join(f"{name}:{_as_signed(exchange.headers.get(name, ''))}\n" for name in claim.signed_names)
+    query = "&".join(f"{name}={value}" for name, value in pairs)
+    return "\n".join((exchange.method, path, query, headers, ";".join(claim.signed_names), claim.payload))
+
+
+def _as_signed(value: str) -> str:
+    """Return a header's value as its sender had it: most send UTF-8, and Python's libraries Latin-1."""
+    value = _BLANKS.sub(" ", value)
+    try:
+        return value if value.isascii() else value.encode("latin-1").decode()
+    except UnicodeDecodeError:
+        return value
+
+
+def _quoted(text: str, safe: str = "") -> str:
+    return quote(text, safe=safe, errors="surrogateescape")
+
+
+def _of_header(exchange: Exchange, now_s: float) -> _Claim:
+    headers = exchange.headers
+    algorithm, _, rest = headers["authorization"].partition(" ")
+    if algorithm != ALGORITHM:
+        raise Refusal("InvalidRequest", f"This kind of signature is not supported: use version 4, {ALGORITHM}.")
+    time = headers.get("x-amz-date") or _basic_time(headers.get("date", ""))
+    payload = headers.get("x-amz-content-sha256", OF_NOTHING if exchange.content_length == 0 else None)
+    if payload is None:
+        raise Refusal("InvalidRequest", f"The header x-amz-content-sha256 is missing: send a hash, or {UNSIGNED}.")
+    claim = _claim(dict(_FIELD.findall(rest)), time, payload, "AuthorizationHeaderMalformed")
+    skew_s = _seconds(time, "AuthorizationHeaderMalformed") - now_s
+    if abs(skew_s) > SKEW_MAX_S:
+        raise Refusal(
+            "RequestTimeTooSkewed",
+            f"The request's time {time} is {abs(skew_s):.0f} s from the proxy's, and may be {SKEW_MAX_S} s from it: "
+            "set both clocks.",
+        )
+    return claim
+
+
+def _of_query(exchange: Exchange, now_s: float) -> _Claim:
+    query, code = exchange.query, "AuthorizationQueryParametersError"
+    expires, time = query.get("X-Amz-Expires", ""), query.get("X-Amz-Date", "")
+    if query.get("X-Amz-Algorithm") != ALGORITHM or not _is_number(expires) or int(expires) > EXPIRES_MAX_S:
+        raise Refusal(
+            code, f"A presigned URL needs X-Amz-Algorithm={ALGORITHM}, and X-Amz-Expires up to {EXPIRES_MAX_S}."
+        )
+    fields = {name: query.get(f"X-Amz-{name}", "") for name in ("Credential", "SignedHeaders", "Signature")}
+    claim = _claim(fields, time, exchange.headers.get("x-amz-content-sha256", UNSIGNED), code)
+    signed_s = _seconds(time, code)
+    if signed_s > now_s + SKEW_MAX_S:
+        raise Refusal("AccessDenied", f"This URL is not valid before {time}: set the clock of the host that signed it.")
+    _require_unexpired(signed_s + int(expires), now_s)
+    return claim
+
+
+def _claim(fields: dict[str, str], time: str, payload: str, code: str) -> _Claim:
+    scope = fields.get("Credential", "").split("/")
+    names, signature = fields.get("SignedHeaders", ""), fields.get("Signature", "")
+    is_whole = len(scope) == 5 and scope[4] == "aws4_request" and scope[1] == time[:8] and names and signature
+    if not is_whole or not all(text.isascii() for text in (*scope, names, payload)):
+        raise Refusal(
+            code,
+            "A signature needs SignedHeaders, Signature, and Credential=KEY/DATE/REGION/s3/aws4_request with the date "
+            "of the request.",
+        )
+    return _Claim(scope[0], scope[2], scope[3], time, names.split(";"), signature, payload)
+
+
+def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
+    query = exchange.query
+    access_key, expires = query["AWSAccessKeyId"], query.get("Expires", "")
+    if not _is_number(expires):
+        raise Refusal("AuthorizationQueryParametersError", "A presigned URL needs Expires, in seconds since 1970.")
+    key = _key(key_of, access_key)
+    _require_unexpired(int(expires), now_s)
+    headers = HTTPHeaders()
+    for name, value in exchange.headers.items():
+        headers[name] = _as_signed(value)
+    signer = _Version2(Credentials(access_key, key.secret), expires)
+    path = exchange.raw_path
+    # botocore ends the path of a bucket with a slash.
+    for signed_path in (path, f"{path}/") if path.count("/") == 1 else (path,):
+        url = SplitResult("", "", signed_path, exchange.raw_query, "")
+        if _is_same(signer.get_signature(exchange.method, url, headers), query.get("Signature", "")):
+            return Caller(key.user)
+    raise _mismatch(access_key)
+
+
+class _Version2(HmacV1Auth):  # type: ignore[misc]
+    """A presigned URL has its end in place of the date."""
+
+    def __init__(self, credentials: Any, expires: str) -> None:
+        super().__init__(credentials)
+        self._expires = expires
+
+    def _get_date(self) -> str:
+        return self._expires
+
+
+def _key(key_of: KeyOf, access_key: str) -> Key:
+    key = key_of(access_key)
+    if key is None:
+        raise Refusal("InvalidAccessKeyId", f"The access key {access_key[:128]!r} is not in the proxy's file of keys.")
+    return key
+
+
+def _require_unexpired(until_s: float, now_s: float) -> None:
+    if now_s > until_s:
+        raise Refusal("AccessDenied", f"This URL expired {now_s - until_s:.0f} s ago: ask for a new one.")
+
+
+def _mismatch(access_key: str) -> Refusal:
+    return Refusal(
+        "SignatureDoesNotMatch",
+        f"The signature does not match: check the secret of {access_key}, and that nothing between client and proxy "
+        "changes the path or the Host header.",
+    )
+
+
+def _is_same(expected: str, given: str) -> bool:
+    return given.isascii() and hmac.compare_digest(expected, given)
+
+
+def _is_number(text: str) -> bool:
+    return text.isascii() and text.isdigit() and len(text) < 19
+
+
+def _basic_time(http_date: str) -> str:
+    try:
+        return parsedate_to_datetime(http_date).strftime("%Y%m%dT%H%M%SZ")
+    except ValueError:
+        return ""
+
+
+def _seconds(time: str, code: str) -> float:
+    found = _TIME.fullmatch(time)
+    try:
+        year, month, day, hour, minute, second = map(int, found.groups() if found else ())
+        return datetime(year, month, day, hour, minute, second, tzinfo=UTC).timestamp()
+    except ValueError:
+        raise Refusal(code, f"Invalid time of the request: {time[:40]!r}. Write it as 20260131T120000Z.") from None

@@ -1,0 +1,18 @@
+#!/bin/sh
+# fetch_s3.sh DIR: puts clients and peers of the S3 endpoint into DIR: the aws command line, s3fs, DuckDB with httpfs,
+# SeaweedFS, Hadoop's s3a and the official proxy. Needs micromamba and mvn.
+# They have an environment of their own, because each needs other versions of botocore or DuckDB than the tests.
+set -e
+here=$(CDPATH='' cd -P -- "$(dirname -- "$0")" && pwd)
+folder=$1
+[ -n "$folder" ] || { echo "usage: fetch_s3.sh DIR" >&2; exit 2; }
+[ -f "$folder/.complete" ] && exit 0
+mkdir -p "$folder"
+folder=$(CDPATH='' cd -- "$folder" && pwd)
+
+micromamba create -q -y -p "$folder/programs" -c conda-forge awscli s3fs duckdb-cli duckdb-extension-httpfs seaweedfs
+for artifact in org.apache.hadoop:hadoop-aws:3.3.4 org.alluxio:alluxio-core-server-proxy:2.9.6; do
+  # One Maven at a time, because all share ~/.m2.
+  flock "$here" mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$folder/jars"
+done
+touch "$folder/.complete"
