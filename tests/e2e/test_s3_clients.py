@@ -143,7 +143,8 @@ import os, s3fs
 fs = s3fs.S3FileSystem(endpoint_url=os.environ["AWS_ENDPOINT_URL"])
 fs.mkdir("files")
 fs.put("tree/", "files/up/", recursive=True)
-fs.mv("files/up", "files/moved", recursive=True)
+fs.copy("files/up", "files/moved", recursive=True)
+fs.rm("files/up", recursive=True)
 fs.get("files/moved/", "back/", recursive=True)
 with fs.open("files/log", "wb", block_size=5 << 20) as file:
     for n in range(1, 7):
@@ -151,7 +152,7 @@ with fs.open("files/log", "wb", block_size=5 << 20) as file:
 with fs.open("files/log", "ab") as file:
     file.write(b"end")
 assert fs.cat("files/log") == b"".join(bytes([n]) * (n << 20) for n in range(1, 7)) + b"end"
-assert fs.cat_file("files/log", -3) == b"end" and fs.glob("files/**/*.txt") == ["files/moved/a b/ü+&.txt"]
+assert fs.cat_file("files/log", start=-3) == b"end" and fs.glob("files/**/*.txt") == ["files/moved/a b/ü+&.txt"]
 fs.rm("files/moved", recursive=True)
 assert fs.ls("files", refresh=True) == ["files/log"]
 """
@@ -177,7 +178,8 @@ def test_duckdb(endpoint: Proxy, tmp_path: Path) -> None:
         COPY (SELECT * FROM 's3://duck/t/*/*.parquet') TO 's3://duck/a b.csv';
         SELECT count(*) AS n, sum(i)::bigint AS total FROM 's3://duck/a b.csv' WHERE hash = md5(i::text);
     """
-    rows = json.loads("[" + run(endpoint, tmp_path, "duckdb", "-json", "-c", script).rpartition("[")[2])
+    output = run(endpoint, tmp_path, "duckdb", "-unsigned", "-json", "-c", script)  # conda-forge signs no extension
+    rows = json.loads(output[output.rindex("[") :])
     assert rows == [{"n": 900_000, "total": sum(range(900_000))}]
 
 
@@ -200,9 +202,11 @@ def test_hadoop_s3a(endpoint: Proxy, tmp_path: Path) -> None:
     }
     options = [f"-Dfs.s3a.{name}={value}" for name, value in settings.items()] + [f"-Dhadoop.tmp.dir={tmp_path}"]
 
+    (tmp_path / "core-site.xml").write_text("<configuration/>")
+
     def hadoop(*words: str) -> str:
         java = (Path(official.__file__).with_name("java.sh"), official.jars(), tmp_path, "org.apache.hadoop.fs.FsShell")
-        return run(endpoint, tmp_path, "sh", *java, *options, *words, CLASS_PATH=f"{FETCHED}/jars/*")
+        return run(endpoint, tmp_path, "sh", *java, *options, *words, CLASS_PATH=f"{tmp_path}:{FETCHED}/s3a/*")
 
     hadoop("-mkdir", "-p", "s3a://hadoop/in/empty")
     hadoop("-put", "tree", "s3a://hadoop/in/")

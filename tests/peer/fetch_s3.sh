@@ -11,8 +11,10 @@ mkdir -p "$folder"
 folder=$(CDPATH='' cd -- "$folder" && pwd)
 
 micromamba create -q -y -p "$folder/programs" -c conda-forge awscli s3fs duckdb-cli duckdb-extension-httpfs seaweedfs
-for artifact in org.apache.hadoop:hadoop-aws:3.3.4 org.alluxio:alluxio-core-server-proxy:2.9.6; do
-  # One Maven at a time, because all share ~/.m2.
-  flock "$here" mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$folder/jars"
-done
+copy() { # one Maven at a time, because all share ~/.m2
+  flock "$here" mvn -q -B dependency:copy -Dartifact="$1" -DoutputDirectory="$folder/$2"
+}
+copy org.alluxio:alluxio-core-server-proxy:2.9.6 proxy
+copy org.apache.hadoop:hadoop-aws:3.3.4 s3a
+for part in core s3 dynamodb; do copy "com.amazonaws:aws-java-sdk-$part:1.12.262" s3a; done
 touch "$folder/.complete"

@@ -38,7 +38,7 @@ async def _send(request: Request, status: FileInfo) -> None:
         await exchange.answer(304, headers=headers)
         return
     if request.number("partNumber", 1) != 1:
-        raise Refusal("InvalidPartNumber", "A complete object has one part here: ask for a Range instead.")
+        raise Refusal("InvalidPart", "A complete object has one part here: ask for a Range instead.")
     length = 0 if status.is_directory else status.length
     headers |= attributes.headers_of(status.xattr) | _overrides(exchange.query)
     headers["accept-ranges"] = "bytes"
