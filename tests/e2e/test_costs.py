@@ -22,8 +22,9 @@ from pyalluxio.client.file_reader import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK, Connection
-from tests.e2e import quorum
+from tests.e2e import proxy, quorum
 from tests.e2e.cluster import HOST, Cluster
+from tests.e2e.test_s3_endpoint import upload
 from tests.generated_bucket import Folder, content, generated_bucket
 from tests.waiting import wait_until
 
@@ -112,6 +113,24 @@ def test_commits_and_round_trips(
         call(fs, number)
     assert round((metric(served, "alluxio_journal_commit_seconds_count") - before) / CALLS) == commits
     assert per_call(sent) == Counter(requests.split())
+
+
+def test_completing_an_upload_takes_no_commit_for_each_part(served: Cluster, fs: FileSystem, tmp_path: Path) -> None:
+    """An upload may have 10,000 parts. Its object is created, completed and renamed; then the parts are deleted."""
+    properties = {
+        "alluxio.proxy.s3.complete.multipart.upload.min.part.size": "1",
+        "alluxio.proxy.s3.writetype": "MUST_CACHE",
+    }
+    with proxy.running(tmp_path, served.client, properties=properties) as endpoint:
+        s3, counts = endpoint.s3(), []
+        s3.create_bucket(Bucket="bucket")
+        for key in "abc":
+            named = upload(s3, "bucket", key, {number: bytes([number]) for number in range(1, 21)})
+            before = metric(served, "alluxio_journal_commit_seconds_count")
+            s3.complete_multipart_upload(**named)
+            counts.append(metric(served, "alluxio_journal_commit_seconds_count") - before)
+    assert fs.read_bytes("/bucket/c") == bytes(range(1, 21))
+    assert min(counts) == 4
 
 
 def test_small_reads_from_another_host_need_no_stream(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:

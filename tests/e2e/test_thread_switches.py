@@ -1,19 +1,23 @@
-"""How often the threads of a leader hand a commit over to each other: a count that does not depend on the machine."""
+"""How often the threads of the servers hand a call over to each other: a count that does not depend on the machine."""
 
 from __future__ import annotations
 
+import asyncio
 import re
 import statistics
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from pyalluxio import AsyncFileSystem
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from tests.e2e import quorum
-from tests.waiting import until
+from tests.e2e.cluster import HOST, Cluster
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -33,32 +37,62 @@ def switches_by_thread(pid: int) -> dict[str, int]:
     return counts
 
 
-async def switches_of_calls(address: str, pid: int) -> list[int]:
-    """Create directories one at a time; return the switches from the end of each call to the end of the next."""
+async def switches_of_calls(call: Callable[[int], Awaitable[object]], count: int, *pids: int) -> float:
+    """Make calls one at a time; return the switches from the end of one to the end of the next.
+
+    Heartbeats, and waits for the interpreter's lock on a busy machine, only add to a count: this is the lowest tenth.
+    """
+
+    def now() -> dict[str, int]:
+        return {thread: switches for pid in pids for thread, switches in switches_by_thread(pid).items()}
+
+    counts, before = [], now()
+    for number in range(count):
+        await call(number)
+        after = now()
+        counts.append(sum(switches - before.get(thread, 0) for thread, switches in after.items()))
+        before = after
+    print("switches of each call:", sorted(counts))
+    return statistics.quantiles(counts, n=10)[0]
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three masters, of which `master` leads over direct links, and a worker."""
+    pytest.importorskip("pygrpc_native")
+    folder = tmp_path_factory.mktemp("switches")
+    with quorum.running(folder) as masters:
+        cluster = Cluster(folder, masters.client, asyncio.run(masters.leader()))
+        worker = cluster.add_worker()
+        try:
+            wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
+            wait_until(lambda: "The feature level is now" in cluster.master.log_text(), TIMEOUT_S)
+            yield cluster
+        finally:
+            worker.stop()
+
+
+async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
+    """Each switch delays a commit. Appends through gRPC's threads take several times as many, and still work."""
     options = messages.CreateDirectoryPOptions(writeType=messages.MUST_CACHE)
-    channel = Channel(address, ChannelOptions(user="root"))
-    counts = []
+    channel = Channel(f"{HOST}:{served.master.properties['alluxio.master.rpc.port']}", ChannelOptions(user="root"))
+
+    def mkdir(number: int) -> Awaitable[object]:
+        return channel.unary(MKDIR, messages.CreateDirectoryPRequest(path=f"/{number}", options=options), TIMEOUT_S)
+
     try:
-        before = switches_by_thread(pid)
-        for number in range(CALLS):
-            await channel.unary(MKDIR, messages.CreateDirectoryPRequest(path=f"/{number}", options=options), TIMEOUT_S)
-            after = switches_by_thread(pid)
-            counts.append(sum(count - before.get(thread, 0) for thread, count in after.items()))
-            before = after
+        assert 0 < await switches_of_calls(mkdir, CALLS, served.master.pid) <= SWITCHES_MAX
     finally:
         await channel.close()
-    return counts
 
 
-async def test_a_mkdir_takes_few_thread_switches(tmp_path: Path) -> None:
-    """Each switch delays a commit. Appends through gRPC's threads take several times as many, and still work.
+@pytest.mark.parametrize(("length", "switches_max"), [(4096, 1000), (1 << 20, 1000)], ids=["small file", "block"])
+async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, switches_max: int) -> None:
+    """Those of leader and worker together; a step that moves to a thread, or to gRPC, would go unnoticed."""
+    properties = {"alluxio.home": str(served.folder / "client"), **served.client}
+    async with await AsyncFileSystem.connect(properties=properties) as fs:
 
-    Heartbeats, and waits for the interpreter's lock on a busy machine, only add to a count: the lowest tenth is judged.
-    """
-    pytest.importorskip("pygrpc_native")
-    with quorum.running(tmp_path) as masters:
-        leader = await masters.leader()
-        await until(lambda: leader.log_text().count("use a direct link") >= 2, TIMEOUT_S)
-        counts = await switches_of_calls(masters.address(leader), leader.pid)
-    print("switches of each call:", sorted(counts))
-    assert 0 < statistics.quantiles(counts, n=10)[0] <= SWITCHES_MAX
+        def write(number: int) -> Awaitable[None]:
+            return fs.write_bytes(f"/{length}-{number}", bytes(length), write_type="MUST_CACHE")
+
+        assert 0 < await switches_of_calls(write, CALLS // 2, served.master.pid, served.worker.pid) <= switches_max

@@ -90,7 +90,7 @@ def _head(request: Request, found: Found, coded: Coding, prefix: str) -> str:
 
 
 def _entries(found: Found, coded: Coding, tag: str, *, has_owner: bool, more: str = "") -> Iterator[str]:
-    """Yield the elements of a page. Those of objects come from one template, which takes a fifth of the time."""
+    """Yield the elements of a page. Those of objects come from one template, since there are a thousand."""
     folder, endings = found.folder, {}
     for position, file_id, length, modified_ms, owner, stored in found.objects:
         key = folder + position
