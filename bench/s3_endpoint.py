@@ -59,8 +59,12 @@ class Client:
         request = AWSRequest(method, f"http://127.0.0.1:{port}{base}{target}")
         request.context["client_config"] = self._config
         self._signer.add_auth(request)
-        self._connection.request(method, base + target, body, dict(request.headers.items()))
-        response = self._connection.getresponse()
+        for attempts_left in reversed(range(10)):  # SeaweedFS fails some requests soon after its start
+            self._connection.request(method, base + target, body, dict(request.headers.items()))
+            response = self._connection.getresponse()
+            if response.status != 500 or not attempts_left:
+                break
+            print(f"repeating {method} {target} on port {port}: {response.read()[-200:]!r}", file=sys.stderr)
         assert response.status in (200, 204), (method, target, response.status, response.read()[:500])
         if into is None:
             return response.read()
@@ -79,6 +83,7 @@ def ours(folder: Path, memory: Path, write_type: str) -> Iterator[Client]:
         keys.write_text(f"{KEY} {SECRET} root\n")
         properties = {"alluxio.proxy.processes": str(os.cpu_count()), "alluxio.proxy.s3.keys.file": str(keys)}
         with proxy.running(folder / "proxy", servers.client, properties=properties | {WRITE_TYPE: write_type}) as found:
+            assert Client(found.port).call("PUT", "/bench") == b""
             yield Client(found.port)
 
 
@@ -86,15 +91,15 @@ def ours(folder: Path, memory: Path, write_type: str) -> Iterator[Client]:
 def process(
     command: list[str], folder: Path, client: Client, environment: dict[str, str] | None = None
 ) -> Iterator[None]:
-    """Run a server until it has stored an object."""
+    """Run a server, and wait until it has stored an object."""
 
     def stores() -> bool:
         assert server.poll() is None, (folder / "output").read_text()[-3000:]
         with contextlib.suppress(OSError, AssertionError):
-            client.call("PUT", "/probe")
+            client.call("PUT", "/bench")
         client.close()
         with contextlib.suppress(OSError, AssertionError), contextlib.closing(client):
-            return client.call("PUT", "/probe/x", b"x") is not None
+            return client.call("PUT", "/bench/probe", b"x") is not None
         return False
 
     with (folder / "output").open("wb") as output:
@@ -186,7 +191,6 @@ def one_round(client: Client, number: int) -> dict[str, float]:
 
 def fill(client: Client, stored: Path) -> None:
     """Create the keys to list; Alluxio finds them in its under storage, which takes less time than 10,000 PUTs."""
-    client.call("PUT", "/bench")
     if not stored.is_dir():
         per_second(client, LISTED_COUNT, CLIENTS, lambda c, n: c.call("PUT", f"/bench/listed/f{n:05}", b"x"))
         return

@@ -15,6 +15,7 @@ copy() { # one Maven at a time, because all share ~/.m2
   flock "$here" mvn -q -B dependency:copy -Dartifact="$1" -DoutputDirectory="$folder/$2"
 }
 copy org.alluxio:alluxio-core-server-proxy:2.9.6 proxy
+copy com.fasterxml.jackson.dataformat:jackson-dataformat-xml:2.13.5 proxy
 copy org.apache.hadoop:hadoop-aws:3.3.4 s3a
 for part in core s3 dynamodb; do copy "com.amazonaws:aws-java-sdk-$part:1.12.262" s3a; done
 touch "$folder/.complete"
