@@ -15,6 +15,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from botocore.auth import S3SigV4QueryAuth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
 from pyalluxio.client import FileSystem
@@ -260,6 +263,14 @@ def test_what_is_not_supported_is_refused(endpoint: Proxy, s3: Any, bucket: str)
     with socket.create_connection((HOST, endpoint.port), 30) as line:
         line.sendall(b"GET / HTTP/1.1\r\nX: " + b"x" * 70_000)
         assert line.recv(100).startswith(b"HTTP/1.1 400")
+    with socket.create_connection((HOST, endpoint.port), 30) as line, pytest.raises(ConnectionError):
+        line.sendall(b"PUT /b/k HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n" + b"X: trailer\r\n" * 5_000_000)
+    with refused("KeyTooLongError", "255"):
+        s3.put_object(Bucket=bucket, Key="a/b/" + "x" * 256)
+    for name in ("api", "x" * 256):
+        assert b"InvalidBucketName" in endpoint.call("PUT", f"/{name}").body
+    huge = {**endpoint.signed("PUT", f"/{bucket}/k"), "Content-Length": str(1 << 63)}
+    assert b"EntityTooLarge" in endpoint.send("PUT", f"/{bucket}/k", None, huge).body
     assert keys_of(s3, bucket) == []
 
 
@@ -336,6 +347,8 @@ def test_an_object_takes_over_the_blocks_of_its_parts(s3: Any, bucket: str, serv
     assert answer["ETag"] == found["ETag"] == f'"{hashlib.md5(digests).hexdigest()}-4"'
     assert s3.complete_multipart_upload(**named)["ETag"] == answer["ETag"]
     assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+    with refused("NoSuchUpload"):
+        s3.complete_multipart_upload(**of_upload, MultipartUpload={"Parts": named["MultipartUpload"]["Parts"][:1]})
 
 
 @pytest.mark.parametrize(
@@ -404,6 +417,11 @@ def test_requests_act_as_the_user_of_their_key(endpoint: Proxy, s3: Any, bucket:
         assert b"PERMISSION_DENIED" in endpoint.call(method, f"/api/v1/paths//{bucket}/secret/{call}", user="bob").body
     assert keys_of(bob, bucket) == keys_of(bob, bucket, StartAfter="private/a") == ["secret"]
     assert content(ann, bucket, "secret") == b"x"
+    ann.put_object(Bucket=bucket, Key="secret", Body=b"y")
+    with refused("AccessDenied"):
+        content(bob, bucket, "secret")
+    mount = f"/api/v1/paths//{bucket}/m/mount?src={urllib.parse.quote(str(endpoint.keys_file.parent), safe='')}"
+    assert b"PERMISSION_DENIED" in endpoint.call("POST", mount, user="ann").body and not fs.exists(f"/{bucket}/m")
 
 
 def test_signatures_are_checked(endpoint: Proxy, s3: Any, bucket: str) -> None:
@@ -428,7 +446,7 @@ def test_presigned_urls(endpoint: Proxy, bucket: str, version: str) -> None:
     """They are handed to strangers: each must allow one request on one key, for its time."""
     s3 = endpoint.s3(signature_version=version)
 
-    def url(operation: str, seconds: int = 60, **more: str) -> str:
+    def url(operation: str, seconds: int = 60, **more: Any) -> str:
         whole = s3.generate_presigned_url(operation, {"Bucket": bucket, "Key": "a b/ü", **more}, seconds)
         return str(whole).removeprefix(endpoint.url)
 
@@ -437,7 +455,16 @@ def test_presigned_urls(endpoint: Proxy, bucket: str, version: str) -> None:
     assert (answer.body, answer.headers["content-disposition"]) == (b"hello", 'attachment; filename="a b"')
     assert endpoint.send("DELETE", url("get_object")).status == 403
     assert endpoint.send("GET", url("get_object").replace("a%20b", "c")).status == 403
-    assert endpoint.send("GET", url("get_object") + "&tagging").status == 403
+    for more in ("&tagging", "&%74agging", "&x-amz-meta-a=1"):
+        assert endpoint.send("GET", url("get_object") + more).status == 403
+    # These travel in the URL alone; without them, the copy would be an empty object.
+    copy = AWSRequest("PUT", f"{endpoint.url}/{bucket}/copy?x-amz-copy-source={bucket}%2Fa%2520b%2F%25C3%25BC")
+    S3SigV4QueryAuth(Credentials(*proxy.KEYS["root"]), "s3", "us-east-1").add_auth(copy)
+    assert endpoint.send("PUT", copy.url.removeprefix(endpoint.url)).status == 200
+    assert content(endpoint.s3(), bucket, "copy") == b"hello"
+    if version == "s3":
+        assert endpoint.send("PUT", url("put_object", Metadata={"a": "1"}), b"x").status == 200
+        assert endpoint.s3().head_object(Bucket=bucket, Key="a b/ü")["Metadata"] == {"a": "1"}
     short = url("get_object", 1)
     wait_until(lambda: b"expired" in endpoint.send("GET", short).body, 10, "the end of the URL")
 
@@ -462,7 +489,7 @@ def test_without_keys_only_local_programs_are_served(servers: Cluster, tmp_path:
         assert endpoint.send("PUT", "/open").status == 200
         with refused("AccessDenied", "carl"):
             endpoint.s3(key=("carl", "any")).put_object(Bucket="open", Key="k")
-        for headers in ({"Origin": "https://example.org"}, {"Host": "example.org"}):
+        for headers in ({"Origin": "https://example.org"}, {"Sec-Fetch-Site": "cross-site"}, {"Host": "example.org"}):
             assert endpoint.send("POST", "/api/v1/paths//open/delete", headers=headers).status == 403
         assert endpoint.send("DELETE", "/open").status == 204
         wait_until(lambda: f":{endpoint.port}" in servers.alluxio("info", "report", "proxy", "--format", "text").stdout)

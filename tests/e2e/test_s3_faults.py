@@ -7,6 +7,7 @@ import io
 import json
 import os
 import random
+import shutil
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -120,6 +121,30 @@ def test_lost_data_is_an_error_and_never_a_short_object(tmp_path: Path) -> None:
         s3.upload_part(Bucket="b", Key="k", UploadId=named["UploadId"], PartNumber=2, Body=b"other")
         s3.complete_multipart_upload(**named)
         assert content(s3, "b", "k") == b"firstother"
+
+
+def test_the_old_object_stays_until_the_new_one_is_stored(tmp_path: Path) -> None:
+    """If the worker died in between, neither version could be read."""
+    with (
+        cluster.running(tmp_path) as servers,
+        proxy.running(tmp_path / "proxy", servers.client, properties=SMALL_PARTS) as endpoint,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        s3, in_the_way = endpoint.s3(), servers.ufs / ".alluxio_ufs_persistence"
+        s3.create_bucket(Bucket="b")
+        s3.put_object(Bucket="b", Key="k", Body=b"old")
+        named = upload(s3, "b", "k", {1: b"first", 2: b"other"})
+        shutil.rmtree(in_the_way, ignore_errors=True)
+        in_the_way.touch()
+        completion = pool.submit(s3.complete_multipart_upload, **named)
+        wait_until(
+            lambda: "was not persisted" in servers.worker.log_text() or completion.done(), 60, "a failed attempt"
+        )
+        assert content(s3, "b", "k") == b"old" and len(s3.list_multipart_uploads(Bucket="b")["Uploads"]) == 1
+        in_the_way.unlink()
+        completion.result(120)
+        assert content(s3, "b", "k") == b"firstother"
+        assert {path.name: path.read_bytes() for path in (servers.ufs / "b").iterdir()} == {"k": b"firstother"}
 
 
 def test_a_proxy_joins_a_local_cluster(tmp_path: Path) -> None:

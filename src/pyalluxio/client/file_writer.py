@@ -40,12 +40,13 @@ from pyalluxio.client.file_info import BlockInfo, WorkerAddress
 from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
 from pyalluxio.client.tracebacks import end_at_caller
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unimplemented, from_status
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unavailable, Unimplemented, from_status
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 log = logging.getLogger(__name__)
 
 BLOCKS_OPEN_MAX = 64
+POLL_S_MIN, POLL_S_MAX = 0.02, 0.5
 _ANOTHER_WORKER = frozenset(
     {Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED, Status.UNAUTHENTICATED}
 )
@@ -142,6 +143,7 @@ class AsyncFileWriter:
         self._to_ufs: _OnWorker | None = None
         self._may_be_stored = False
         self._xattr: dict[str, bytes] = {}
+        self._persisted_within_s: float | None = None
         self._failed: set[WorkerAddress] = set(avoid)
         self._state = "open"
         self._on_error = DiscardOnError(file.path)
@@ -257,6 +259,10 @@ class AsyncFileWriter:
     def set_xattr(self, xattr: Mapping[str, bytes]) -> None:
         """Give the file extended attributes in the step that completes it, such as a checksum of its content."""
         self._xattr.update(xattr)
+
+    def persist_first(self, timeout_s: float) -> None:
+        """Let `close` wait until a hidden ASYNC_THROUGH file is persisted, before it gives the file its path."""
+        self._persisted_within_s = timeout_s
 
     async def link(self, sources: Sequence[BlockInfo]) -> None:
         """Take blocks of other files as the whole content of a file that was created as `linked`; nothing is sent.
@@ -522,8 +528,22 @@ class AsyncFileWriter:
         if not await master.complete_file(created.path, options) and self._xattr:
             wanted = request_options.set_attribute(self._settings.defaults, xattr=self._xattr)
             await master.set_attribute(created.path, wanted)
+        if self._persisted_within_s is not None:
+            self._may_be_stored = True
+            await self._until_persisted(self._persisted_within_s)
         if self._file.is_beside:
             await self._replace()
+
+    async def _until_persisted(self, timeout_s: float) -> None:
+        """Poll the complete file, less often as time passes. Raises Unavailable: it is lost, or too late."""
+        master, path, began_s = self._context.master, self._file.created.path, self._context.clock()
+        wanted = request_options.get_status(self._settings.defaults, load_metadata_type="NEVER", sync_interval_ms=-1)
+        while not (found := await master.get_status(path, wanted)).is_persisted:
+            waited_s = self._context.clock() - began_s
+            if waited_s > timeout_s or found.persistence_state != "TO_BE_PERSISTED":
+                why = await master.persist_failure(path) or f"its state is {found.persistence_state}"
+                raise Unavailable(f"{self._file.path} is discarded: it was not persisted in {waited_s:.0f} s ({why}).")
+            await asyncio.sleep(min(max(waited_s / 10, POLL_S_MIN), POLL_S_MAX))
 
     async def _replace(self) -> None:
         """Rename the complete file over the one that it replaces."""

@@ -100,7 +100,8 @@ class Application:
         # Any web page can make a browser on this host send requests to loopback, also under a name of its own.
         host = exchange.headers.get("host", "localhost").lower()
         name = host[1:].partition("]")[0] if host.startswith("[") else host.partition(":")[0]
-        if "origin" in exchange.headers or not (name in self._own_names or _is_address(name)):
+        is_of_page = "origin" in exchange.headers or exchange.headers.get("sec-fetch-site", "none") != "none"
+        if is_of_page or not (name in self._own_names or _is_address(name)):
             raise Refusal(
                 "AccessDenied",
                 f"Without access keys, this proxy serves only programs that call it 127.0.0.1 or localhost, not "

@@ -9,7 +9,6 @@ from typing import Any
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-from pyalluxio.proxy.exchange import SILENT_S
 from pyalluxio.wire.tls import Tls, server_context
 
 HEAD_BYTES_MAX = 64 << 10
@@ -20,8 +19,8 @@ STOP_GRACE_S = 20
 
 
 class _Connection(HttpToolsProtocol):
-    _head_bytes: int | None = 0  # of the current request, in reads that did not complete it; None within a body
-    _deadline: asyncio.TimerHandle | None = None
+    _held_bytes = 0  # since the parser last passed something on: it keeps heads and trailers in memory
+    _deadline: asyncio.TimerHandle | None = None  # while no request is being answered
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -32,30 +31,28 @@ class _Connection(HttpToolsProtocol):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        began_in_head = self._head_bytes is not None
-        self._has_head = False
+        self._held_bytes += len(data)
         super().data_received(data)
-        if began_in_head and not self._has_head and self._head_bytes is not None:
-            self._head_bytes += len(data)
-            if self._head_bytes > HEAD_BYTES_MAX and not self.transport.is_closing():
-                self.send_400_response(f"The head of a request may have {HEAD_BYTES_MAX} bytes.")
-            elif self._deadline is None:
-                self._expect_head()
-        elif self.cycle is not None and self.cycle.response_complete:
-            self._cancel_deadline()
-            self._expect_head()  # after the rest of a body that was refused
+        if self._held_bytes > HEAD_BYTES_MAX and not self.transport.is_closing():
+            self.send_400_response(f"The headers of a request may have {HEAD_BYTES_MAX} bytes.")
 
     def on_headers_complete(self) -> None:
-        self._head_bytes, self._has_head = None, True
+        self._held_bytes = 0
         self._cancel_deadline()
         super().on_headers_complete()
 
-    def on_message_complete(self) -> None:
-        self._head_bytes = 0
-        super().on_message_complete()
+    def on_body(self, body: bytes) -> None:
+        self._held_bytes = 0
+        super().on_body(body)
+
+    def on_response_complete(self) -> None:
+        if not self.pipeline:
+            self._expect_head()  # it also ends the rest of a body that was refused
+        super().on_response_complete()
 
     def _expect_head(self) -> None:
-        self._deadline = self.loop.call_later(max(SILENT_S, IDLE_S), self.transport.abort)
+        self._cancel_deadline()
+        self._deadline = self.loop.call_later(IDLE_S, self.transport.abort)
 
     def _cancel_deadline(self) -> None:
         if self._deadline is not None:

@@ -22,6 +22,7 @@ from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.signatures import UNSIGNED, Chain
 
+BODY_BYTES_MAX = 5 << 40  # the largest object of S3
 PIECE_BYTES = 1 << 20
 # Hashing more than this is worth a thread, which runs while the piece is written.
 INLINE_BYTES_MAX = 128 << 10
@@ -86,6 +87,10 @@ class Payload:
             raise Refusal(
                 "InvalidArgument", f"Invalid x-amz-content-sha256: {kind[:80]!r}. Send a hash, or {UNSIGNED}."
             )
+        if self._chunks is None and "aws-chunked" in headers.get("content-encoding", ""):
+            raise Refusal("InvalidRequest", "A body in aws-chunked needs an x-amz-content-sha256 of STREAMING-….")
+        if (self.length or 0) > BODY_BYTES_MAX:
+            raise Refusal("EntityTooLarge", f"The body has {self.length} bytes, and may have {BODY_BYTES_MAX}.")
         named = {*headers, *(name.strip().lower() for name in headers.get("x-amz-trailer", "").split(","))}
         self._named = [name for name in _HASHES if has_checksums and _CHECKSUM + name in named]
         for name in self._named:

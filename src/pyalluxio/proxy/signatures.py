@@ -30,6 +30,7 @@ SKEW_MAX_S = 15 * 60
 EXPIRES_MAX_S = 7 * 86_400
 _TIME = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z", re.ASCII)
 _FIELD = re.compile(r"(Credential|SignedHeaders|Signature)=([^,\s]*)")
+_NOT_HEADERS = ("x-amz-checksum-", "x-amz-sdk-checksum-")
 _BLANKS = re.compile(r"[ \t]+")
 
 KeyOf = Callable[[str], Key | None]
@@ -86,6 +87,7 @@ def is_signed(exchange: Exchange) -> bool:
 
 def unchecked(exchange: Exchange) -> Caller:
     """Return the user of a request where there are no keys: as in 2.9, the access key is the user's name."""
+    _take_headers_of_query(exchange)
     header = exchange.headers.get("authorization", "")
     if header.startswith("AWS "):
         return Caller(header[4:].partition(":")[0] or None)
@@ -113,8 +115,20 @@ def checked(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     for path in dict.fromkeys((_quoted(exchange.path, "/"), exchange.raw_path)):
         text = signer.string_to_sign(request, _canonical(exchange, path, claim))
         if _is_same(signer.signature(text, request), claim.signature):
+            _take_headers_of_query(exchange)
             return Caller(key.user, Chain(signer, request, claim.signature))
     raise _mismatch(claim.access_key)
+
+
+def _take_headers_of_query(exchange: Exchange) -> None:
+    """Add the headers that a presigned URL has as parameters, such as its metadata or the source of a copy.
+
+    Checksums stay out: some clients sign that of an empty body, since they do not know the real one yet.
+    """
+    for name, value in exchange.query.items():
+        header = name.lower()
+        if header.startswith(("x-amz-", "content-type", "content-md5")) and not header.startswith(_NOT_HEADERS):
+            exchange.headers.setdefault(header, value.encode("utf-8", "surrogateescape").decode("latin-1"))
 
 
 def _must_be_signed(name: str) -> bool:
@@ -129,8 +143,11 @@ def _canonical(exchange: Exchange, path: str, claim: _Claim) -> str:
 
 
 def _as_signed(value: str) -> str:
+    return _as_text(_BLANKS.sub(" ", value))
+
+
+def _as_text(value: str) -> str:
     """Return a header's value as its sender had it: most send UTF-8, and Python's libraries Latin-1."""
-    value = _BLANKS.sub(" ", value)
     try:
         return value if value.isascii() else value.encode("latin-1").decode()
     except UnicodeDecodeError:
@@ -193,18 +210,21 @@ def _claim(fields: dict[str, str], time: str, payload: str, code: str) -> _Claim
 def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     query = exchange.query
     access_key, expires = query["AWSAccessKeyId"], query.get("Expires", "")
-    if not _is_number(expires):
-        raise Refusal("AuthorizationQueryParametersError", "A presigned URL needs Expires, in seconds since 1970.")
+    if not _is_number(expires) or not all(name.isascii() for name in query):
+        raise Refusal("AuthorizationQueryParametersError", "A presigned URL needs Expires, and plain parameter names.")
     key = _key(key_of, access_key)
     _require_unexpired(int(expires), now_s)
+    _take_headers_of_query(exchange)
+    # As the operations read it: botocore would not recognise `%74agging`, and leave it out of the signature.
+    plain_query = "&".join(f"{_quoted(name)}={_quoted(value)}".removesuffix("=") for name, value in exchange.parameters)
     headers = HTTPHeaders()
     for name, value in exchange.headers.items():
-        headers[name] = _as_signed(value)
+        headers[name] = _as_text(value)
     signer = _Version2(Credentials(access_key, key.secret), expires)
     path = exchange.raw_path
     # botocore ends the path of a bucket with a slash.
     for signed_path in (path, f"{path}/") if path.count("/") == 1 else (path,):
-        url = SplitResult("", "", signed_path, exchange.raw_query, "")
+        url = SplitResult("", "", signed_path, plain_query, "")
         if _is_same(signer.get_signature(exchange.method, url, headers), query.get("Signature", "")):
             return Caller(key.user)
     raise _mismatch(access_key)
@@ -252,7 +272,7 @@ def _is_number(text: str) -> bool:
 def _basic_time(http_date: str) -> str:
     try:
         return parsedate_to_datetime(http_date).strftime("%Y%m%dT%H%M%SZ")
-    except ValueError:
+    except (ValueError, OverflowError):
         return ""
 
 

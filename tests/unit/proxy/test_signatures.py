@@ -116,6 +116,7 @@ async def test_a_checksum_after_the_body_is_compared(checksum: bytes, length: in
         ({}, 901, "RequestTimeTooSkewed"),
         ({}, -901, "RequestTimeTooSkewed"),
         ({"x-amz-date": "20130524T990000Z"}, 0, "AuthorizationHeaderMalformed"),
+        ({"x-amz-date": "", "date": f"1 Jan {10**20} 00:00:00 GMT"}, 0, "AuthorizationHeaderMalformed"),
         ({"x-amz-date": "20130525T000000Z"}, 86_400, "AuthorizationHeaderMalformed"),
         ({"x-amz-content-sha256": "UNSIGNED-PAYLOAD"}, 0, "SignatureDoesNotMatch"),
         ({"authorization": CHUNKED["authorization"] + "é"}, 0, "SignatureDoesNotMatch"),

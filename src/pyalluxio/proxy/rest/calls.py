@@ -8,10 +8,11 @@ from contextlib import aclosing
 from typing import Any
 from urllib.parse import quote
 
+from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_reader import AsyncFileReader, check_readable
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.payload import Payload
@@ -59,6 +60,9 @@ class FileCalls:
             async with self._users.client(user) as fs:
                 await _download(exchange, fs, path, user)
             return
+        if call in ("mount", "unmount") and user != self._users.own:
+            # A mount opens any folder that the servers can read, such as the one with the access keys.
+            raise AccessDenied(f"only {self._users.own}, who runs this proxy, may {call} through it; {user} may not.")
         options = arguments.of(call, await payload.whole(OPTIONS_BYTES_MAX))
         if call == "create-file":
             await _answer(exchange, await self._own.open(user, lambda fs: fs.create_file(path, **options)))
@@ -106,6 +110,8 @@ async def _of_path(exchange: Exchange, fs: AsyncFileSystem, path: str, call: str
         if other is not None and other not in exchange.query:
             raise InvalidArgument(f"required '{other}' parameter is missing: add ?{other}=… to the URL.")
         more = [] if other is None else [exchange.query[other]]
+        for text in more:
+            paths.require_utf8(text)
         await getattr(fs, call.replace("-", "_"))(path, *more, **options)
         await exchange.answer(200)
 

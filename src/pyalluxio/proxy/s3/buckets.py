@@ -52,6 +52,11 @@ def _is_bucket(position: str) -> bool:
 async def create(request: Request) -> None:
     """Create a bucket. As in Amazon's first region, its owner may do that again."""
     name, path = request.address.bucket, request.address.bucket_path
+    names.require_short_names(path, "InvalidBucketName")
+    if name == "api":
+        raise Refusal(
+            "InvalidBucketName", 'Paths that begin with /api are those of 2.9: choose another name than "api".'
+        )
     if request.settings.limits_bucket_names:
         names.require_amazon_bucket(name)
     await request.payload().whole(DOCUMENT_BYTES_MAX)  # it can only name a region

@@ -2,13 +2,14 @@
 
 All blocks of a file have one size, so that works if the parts have, too, as nearly all clients send them. Otherwise,
 or if a part is no longer cached, the parts are copied. They are deleted last, so a failed request can be repeated.
+Where objects are written through, the new one is persisted under a hidden name first, so a failure keeps the old one.
 """
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import logging
+import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from itertools import pairwise
@@ -31,7 +32,7 @@ log = logging.getLogger(__name__)
 # The time for the under storage: this much, and a second more for each `STORED_BYTES_PER_S`.
 STORED_WITHIN_S = 120.0
 STORED_BYTES_PER_S = 5 << 20
-LOOK_AGAIN_S = (0.02, 0.5)  # at first, and at most
+_PART_ETAG = re.compile(r"[0-9a-f]{32}")
 
 
 class _NotLinked(Exception):
@@ -46,10 +47,8 @@ async def complete(request: Request) -> None:
 
     async def work() -> str:
         async with request.users.client() as own:
-            etag = await _complete(request, Uploads(own), upload_id, wanted)
-        if request.settings.writes_through:
-            await _until_stored(request, upload_id)
-        location = quote(f"/{address.bucket}/{address.key}")
+            await _complete(request, Uploads(own), upload_id, wanted)
+        location, etag = quote(f"/{address.bucket}/{address.key}"), etag_of(wanted)
         return documents.fields(Location=location, Bucket=address.bucket, Key=address.key, ETag=f'"{etag}"')
 
     await request.answer_patiently("CompleteMultipartUploadResult", work())
@@ -62,7 +61,9 @@ def named_parts(document: Element) -> list[tuple[int, str]]:
         number, etag = (text.strip() for text in documents.texts(element, "PartNumber", "ETag"))
         if not (number.isascii() and number.isdigit() and len(number) < 10):
             raise Refusal("MalformedXML", f"Invalid PartNumber: {number[:40]!r}. Use a number from 1 to {PARTS_MAX}.")
-        parts.append((int(number), etag.strip('"')))
+        if not _PART_ETAG.fullmatch(etag := etag.strip('"')):
+            raise Refusal("InvalidPart", f"Invalid ETag of part {number}: {etag[:40]!r}. Name the one of its upload.")
+        parts.append((int(number), etag))
     if not parts:
         raise Refusal("MalformedXML", "The request names no part: name at least one, or abort the upload.")
     if any(earlier >= later for (earlier, _), (later, _) in pairwise(parts)):
@@ -86,39 +87,29 @@ def chosen_parts(wanted: Sequence[tuple[int, str]], stored: Mapping[int, FileInf
 
 def etag_of(wanted: Sequence[tuple[int, str]]) -> str:
     """Return the ETag of an object with these parts, as Amazon computes it; pure."""
-    digests = b"".join(bytes.fromhex(etag[:32]) for _, etag in wanted)
+    digests = b"".join(bytes.fromhex(etag) for _, etag in wanted)
     return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(wanted)}"
 
 
-async def _complete(request: Request, store: Uploads, upload_id: str, wanted: Sequence[tuple[int, str]]) -> str:
-    """Return the ETag of the object, which an earlier attempt of the client may have made."""
+async def _complete(request: Request, store: Uploads, upload_id: str, wanted: Sequence[tuple[int, str]]) -> None:
+    """Make the object, unless another attempt of the client has made it, before or meanwhile."""
     upload = None
+    marks = {ETAG: etag_of(wanted).encode(), UPLOAD_ID: upload_id.encode("ascii", "replace")}
+
+    async def is_made() -> bool:
+        found = await request.status(request.address.path)
+        return found is not None and found.is_completed and marks.items() <= found.xattr.items()
+
     try:
         upload = await store.get(upload_id, request.address, request.user)
-        if await _made(request, upload_id) is None:
+        if not await is_made():
             parts = chosen_parts(wanted, await store.parts(upload), request.settings.part_bytes_min)
-            xattr = {**upload.xattr, ETAG: etag_of(wanted).encode(), UPLOAD_ID: upload_id.encode()}
-            await _make(request, store, parts, xattr)
-            await _remove(store, upload)
-            return etag_of(wanted)
+            await _make(request, store, parts, {**upload.xattr, **marks})
     except (Refusal, AlluxioError):
-        if await _made(request, upload_id) is None:
+        if not await is_made():
             raise
     if upload is not None:
         await _remove(store, upload)
-    made = await _made(request, upload_id)
-    if made is None:
-        raise Refusal("NoSuchUpload", "The upload was completed, and its object has been replaced or deleted since.")
-    return attributes.etag_of(made)
-
-
-async def _made(request: Request, upload_id: str) -> FileInfo | None:
-    """Return the object, if this upload has made it."""
-    found = await request.status(request.address.path)
-    is_made = (
-        found is not None and found.is_completed and found.xattr.get(UPLOAD_ID) == upload_id.encode("ascii", "replace")
-    )
-    return found if is_made else None
 
 
 async def _remove(store: Uploads, upload: Upload) -> None:
@@ -165,6 +156,8 @@ async def _link(request: Request, parts: Sequence[FileInfo], length: int, xattr:
         except AlluxioError as error:
             raise _NotLinked(str(error)) from None
         writer.set_xattr(xattr)
+        if request.settings.writes_through:
+            writer.persist_first(STORED_WITHIN_S + length / STORED_BYTES_PER_S)
 
     is_stored = request.settings.write_type not in ("MUST_CACHE", "TRY_CACHE")
     await writing.write_object(
@@ -179,20 +172,3 @@ async def _link(request: Request, parts: Sequence[FileInfo], length: int, xattr:
         linked=True,
         hidden=True,
     )
-
-
-async def _until_stored(request: Request, upload_id: str) -> None:
-    """Wait until the object is in the under storage, or another one has replaced it. Raises Refusal."""
-    now_s = asyncio.get_running_loop().time
-    began_s = now_s()
-    while (found := await _made(request, upload_id)) is not None and not found.is_persisted:
-        waited_s = now_s() - began_s
-        is_late = waited_s > STORED_WITHIN_S + found.length / STORED_BYTES_PER_S
-        if is_late or found.persistence_state != "TO_BE_PERSISTED":
-            why = await request.fs.context.master.persist_failure(found.path) or found.persistence_state
-            raise Refusal(
-                "ServiceUnavailable",
-                f"{found.path} is complete, but not in the under storage after {waited_s:.0f} s ({why}). Repeat this "
-                "request to wait longer, or upload it again.",
-            )
-        await asyncio.sleep(min(max(waited_s / 10, LOOK_AGAIN_S[0]), LOOK_AGAIN_S[1]))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
 
 from pyalluxio import path as paths
@@ -19,6 +20,7 @@ T = TypeVar("T")
 
 # Another request may delete an empty directory right after this one has created it.
 ATTEMPTS_MAX = 10
+PRUNE_WITHIN_S = 5.0
 
 
 async def with_parents(request: Request, path: str, create: Callable[[], Awaitable[T]]) -> T:
@@ -53,6 +55,18 @@ async def _create_parents(request: Request, path: str) -> None:
             await request.fs.create_directory(each, write_type=request.settings.write_type, xattr={FOLDER: IMPLIED})
 
 
+@asynccontextmanager
+async def pruned_after_failure(request: Request, path: str) -> AsyncIterator[None]:
+    """Delete the directories that were created for `path` if writing it fails."""
+    try:
+        yield
+    except Exception:
+        with suppress(TimeoutError):  # the cluster may be the reason
+            async with asyncio.timeout(PRUNE_WITHIN_S):
+                await prune(request, [path])
+        raise
+
+
 async def prune(request: Request, deleted: Iterable[str]) -> None:
     """Delete the empty directories above deleted paths that were created for keys only."""
     top = request.address.bucket_path
@@ -62,7 +76,9 @@ async def prune(request: Request, deleted: Iterable[str]) -> None:
         waiting.remove(path)
         try:
             found = await request.status(path)
-            if found is not None and found.is_directory and not found.length and found.xattr.get(FOLDER) == IMPLIED:
+            if found is None:
+                waiting.add(paths.parent(path))
+            elif found.is_directory and not found.length and found.xattr.get(FOLDER) == IMPLIED:
                 alluxio_only = not request.settings.deletes_stored
                 await request.fs.delete(path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
                 waiting.add(paths.parent(path))

@@ -8,8 +8,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from pyalluxio import path as paths
-from pyalluxio.client.file_writer import AsyncFileWriter
-from pyalluxio.client.whole_file import write_whole
 from pyalluxio.errors import AlreadyExists, NotFound
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
@@ -81,19 +79,9 @@ async def _write_part(
     store: Uploads, upload: Upload, number: int, fill: writing.Fill, length: int | None, *, is_repeatable: bool
 ) -> None:
     options = await store.part_options(upload, number, length)
-
-    async def fill_new(writer: AsyncFileWriter) -> None:
-        if length is not None:
-            writer.expect(length)
-        await fill(writer)
-
     try:
         writer = await store.fs.create_file(upload.path_of(number), **options)
-        if is_repeatable:
-            await write_whole(store.fs, writer, fill_new, **options)
-        else:
-            async with writer:
-                await fill_new(writer)
+        await writing.complete_file(store.fs, writer, fill, options, is_repeatable=is_repeatable)
     except (NotFound, AlreadyExists) as error:
         await store.get(upload.id, upload.address, upload.user)
         raise Refusal("ServiceUnavailable", f"Part {number} was sent twice at a time: send it again. {error}") from None

@@ -57,7 +57,17 @@ class Address(NamedTuple):
         if path is None:
             why = problem_of(self.key.removesuffix("/").split("/"))
             raise Refusal("InvalidArgument", f"The key {self.key!r} cannot be a path: {why}. Choose another key.")
+        require_short_names(path, "KeyTooLongError")
         return path
+
+
+def require_short_names(path: str, code: str) -> None:
+    """Raise Refusal for a path that an under storage in a file system could not take."""
+    longest = max(len(name.encode()) for name in path.split("/"))
+    if longest > paths.NAME_BYTES_MAX:
+        raise Refusal(
+            code, f"A name between slashes has {longest} bytes, and may have {paths.NAME_BYTES_MAX}: shorten it."
+        )
 
 
 def problem_of(names: list[str]) -> str:

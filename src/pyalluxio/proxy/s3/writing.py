@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import hashlib
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.file_writer import AsyncFileWriter
 from pyalluxio.client.whole_file import write_whole
-from pyalluxio.errors import AlreadyExists, DirectoryExists, NotFound
-from pyalluxio.proxy.exchange import ClientGone
+from pyalluxio.errors import AlreadyExists, DirectoryExists, NotDirectory, NotFound
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, folders
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
+
+log = logging.getLogger(__name__)
 
 # Up to this length, the body is received first: then a failed worker or another writer costs the client no request.
 HELD_BYTES_MAX = 1 << 20
@@ -77,8 +81,8 @@ async def fill_with(writer: AsyncFileWriter, content: AsyncIterator[bytes], xatt
 
 async def write_object(
     request: Request, fill: Fill, length: int | None, *, is_repeatable: bool, **options: Any
-) -> AsyncFileWriter:
-    """Create or replace the request's object; return the writer of its last attempt.
+) -> None:
+    """Create the request's object, or replace it by one with the same mode.
 
     options  of `create_file`
 
@@ -87,39 +91,49 @@ async def write_object(
     path, only_new = request.address.new_path, is_only_new(request)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length}
-    used: list[AsyncFileWriter] = []
+    with suppress(NotFound, NotDirectory):
+        old = await request.fs.get_status(path, load_metadata_type="NEVER")
+        options["mode"] = None if old.is_directory else old.mode
+    was_filled = False
 
-    async def fill_new(writer: AsyncFileWriter) -> None:
-        used.append(writer)
-        if length is not None:
-            writer.expect(length)
+    async def fill_once(writer: AsyncFileWriter) -> None:
+        nonlocal was_filled
+        was_filled = True
         await fill(writer)
 
-    for _ in range(ATTEMPTS_MAX):
-        try:
-            writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
-            if is_repeatable:
-                await write_whole(request.fs, writer, fill_new, **options)
-            else:
-                async with writer:
-                    await fill_new(writer)
-            return used[-1]
-        except DirectoryExists:
-            if not await _removed_empty_folder(request, path):
-                raise _is_folder(request) from None
-        except (AlreadyExists, NotFound) as error:
-            if only_new and isinstance(error, AlreadyExists):
-                raise await _exists(request, path) from None
-            last = error
-        except (Refusal, ClientGone):
-            if used:
-                await folders.prune(request, [path])
-            raise
-        if used and not is_repeatable:
-            break
+    async with folders.pruned_after_failure(request, path):
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
+                await complete_file(request.fs, writer, fill_once, options, is_repeatable=is_repeatable)
+                return
+            except DirectoryExists:
+                if not await _removed_empty_folder(request, path):
+                    raise _is_folder(request) from None
+            except (AlreadyExists, NotFound) as error:
+                if only_new and isinstance(error, AlreadyExists):
+                    raise await _exists(request, path) from None
+                log.info("Another client changed %s while it was written: %s", path, error)
+            if was_filled and not is_repeatable:
+                break
+        raise Refusal("ServiceUnavailable", f'Another client wrote or deleted "{path}" at the same time: try again.')
+
+
+async def complete_file(
+    fs: AsyncFileSystem, writer: AsyncFileWriter, fill: Fill, options: Mapping[str, Any], *, is_repeatable: bool
+) -> None:
+    """Fill and close a file that was created with these options; if possible, again when a worker fails."""
+
+    async def fill_new(new: AsyncFileWriter) -> None:
+        if options["length_bytes"] is not None:
+            new.expect(options["length_bytes"])
+        await fill(new)
+
+    if is_repeatable:
+        await write_whole(fs, writer, fill_new, **options)
     else:
-        last = AlreadyExists(f"That happened {ATTEMPTS_MAX} times.")
-    raise Refusal("ServiceUnavailable", f'Another client changed "{path}" while it was written: try again. {last}')
+        async with writer:
+            await fill_new(writer)
 
 
 def is_only_new(request: Request) -> bool:
@@ -147,7 +161,8 @@ async def write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
             if any(found.xattr.get(name, b"") != value for name, value in xattr.items()):
                 await fs.set_attribute(path, xattr=xattr)
 
-    await folders.with_parents(request, path, create)
+    async with folders.pruned_after_failure(request, path):
+        await folders.with_parents(request, path, create)
 
 
 async def _removed_empty_folder(request: Request, path: str) -> bool:
