@@ -34,6 +34,7 @@ The commands of 2.9 (format, getConf, runTests, fsadmin report, ...) work as wel
 """
 
 SERVICES = {
+    "alluxio-fuse": Place("pyalluxio.cli.fuse_scripts:of_2_9", "Mount and unmount folders", hidden=True),
     "alluxio-start.sh": Place("pyalluxio.cli.cluster.scripts_of_2_9:start", "Start processes", hidden=True),
     "alluxio-stop.sh": Place("pyalluxio.cli.cluster.scripts_of_2_9:stop", "Stop processes", hidden=True),
     "cache": Place("pyalluxio.cli.cache:group", "Manage the cache"),
@@ -42,6 +43,7 @@ SERVICES = {
     "exec": Place("pyalluxio.cli.exec:group", "Run tests against the cluster"),
     "fs": Place("pyalluxio.cli.fs.commands:group", "Work with files: ls, cat, cp, mkdir, rm, ..."),
     "fsadmin": Place("pyalluxio.cli.fsadmin:group", "Administer a cluster, with the names of 2.9"),
+    "fuse": Place("pyalluxio.cli.fuse:group", "Mount a path of the cluster as a local folder"),
     "help": Place("pyalluxio.cli.main:help_command", "Show the help of a command"),
     "info": Place("pyalluxio.cli.reports.info:group", "Report the state of the cluster"),
     "init": Place("pyalluxio.cli.cluster.init:group", "Prepare journals and worker storage"),
@@ -52,6 +54,7 @@ SERVICES = {
         "Kill masters and workers by a word in their command line",
         hidden=True,
     ),
+    "mount.fuse.alluxio": Place("pyalluxio.cli.fuse_scripts:for_mount", "Mount a line of /etc/fstab", hidden=True),
     "process": Place("pyalluxio.cli.cluster.process:group", "Start and stop masters and workers"),
     "quorum": Place("pyalluxio.cli.quorum:group", "Show and change the masters that replicate the journal"),
     "quickstart": Place("pyalluxio.cli.cluster.quickstart:quickstart", "Start a cluster on this host and try it"),

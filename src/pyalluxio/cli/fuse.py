@@ -1,0 +1,211 @@
+"""`alluxio fuse`: mount a path of the cluster as a local folder, unmount it, and list the mounts."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import resource
+import signal
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import click
+
+from pyalluxio.cli.invocation import Invocation
+from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
+from pyalluxio.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.fuse import device, mount_table, options
+from pyalluxio.fuse.options import MountOptions
+from pyalluxio.processes import background, proc
+
+# Beyond `connect_timeout`: imports on a slow host, and fusermount.
+START_TIMEOUT_S = 90.0
+
+group = LazyGroup(
+    "fuse",
+    "Use a path of the cluster as a local folder.",
+    {
+        "list": Place("pyalluxio.cli.fuse:list_mounts", "List the mounted folders of this host"),
+        "mount": Place("pyalluxio.cli.fuse:mount", "Mount a path of the cluster at a local folder"),
+        "stat": Place("pyalluxio.cli.fuse:list_mounts", "The same as list", hidden=True),
+        "umount": Place("pyalluxio.cli.fuse:unmount", "The same as unmount", hidden=True),
+        "unmount": Place("pyalluxio.cli.fuse:unmount", "Unmount a folder"),
+    },
+)
+
+
+@click.command("mount", context_settings=HELP_NAMES)
+@click.argument("path")
+@click.argument("folder", metavar="DIR")
+@click.option("-o", "--options", "words", multiple=True, metavar="OPTION,...", help="Mount options, see above.")
+@click.option("-f", "--foreground", is_flag=True, help="Run until the folder is unmounted: for systemd and containers.")
+@click.pass_obj
+def mount(invocation: Invocation, path: str, folder: str, words: tuple[str, ...], foreground: bool) -> None:
+    """Mount the directory PATH of the cluster at the local folder DIR. PATH may be alluxio://host:port/path.
+
+    \b
+    Mount options:
+      ro, noexec            read only; no programs are run from it
+      allow_other           other users have access, as far as modes allow
+      uid=N, gid=N          show all files with this owner or group
+      staging=FOLDER        allow any change of files above 8 MB, through a copy there
+      write_type=TYPE       ASYNC_THROUGH, CACHE_THROUGH, THROUGH or MUST_CACHE
+      attr_timeout=S        seconds that the kernel keeps attributes (1),
+      entry_timeout=S       names (1),
+      negative_timeout=S    and missing names (0)
+      direct_io             do not keep file contents in this host's memory
+      max_readahead=BYTES   the kernel's read-ahead (4194304; without root 131072 at most)
+      connect_timeout=S     wait for the cluster at the start (20)
+      stop_timeout=S        wait for open files after SIGTERM (30)
+      conf=FOLDER           in place of ALLUXIO_CONF_DIR
+      log=FOLDER            in place of alluxio.logs.dir
+      alluxio.KEY=VALUE     any property of the client
+
+    \b
+    Examples:
+      alluxio fuse mount /data /mnt/data
+      alluxio fuse mount -o ro,allow_other,attr_timeout=600,entry_timeout=600 /models /mnt/models
+    """
+    start(invocation, path, folder, words, foreground=foreground)
+
+
+def start(invocation: Invocation, path: str, folder: str, words: Sequence[str], *, foreground: bool) -> None:
+    """Check everything that can be checked without the cluster, then mount."""
+    from pyalluxio.obs import log
+    from pyalluxio.obs.request_id import current_request
+    from pyalluxio.processes import installation
+
+    wanted = options.parse(words)
+    if not path.startswith(("/", "alluxio://")):
+        raise InvalidArgument(f'"{path}" is not a path of the cluster; write /path or alluxio://host:port/path.')
+    if wanted.conf is not None:
+        os.environ["ALLUXIO_CONF_DIR"] = wanted.conf
+    invocation.overrides |= wanted.properties
+    conf = invocation.configuration("fuse")
+    device.require_fuse()
+    folder = _free_folder(folder)
+    logs = _log_folder(wanted.log or conf.text("alluxio.logs.dir"), may_choose=wanted.log is None)
+    _check_own_folders(folder, logs, wanted)
+    name = "fuse" + re.sub(r"[^\w.]+", "-", folder, flags=re.ASCII)[-200:]
+    settings = log.read_settings(Path(conf.text("alluxio.conf.dir")) / "log.properties")
+    log_file = logs / f"{name}.log"
+    done = f"Mounted {path} at {folder}. Log: {log_file}"
+
+    def serve(mounted: Callable[[], None]) -> None:
+        log.to_file(logs, name, settings, installation.secrets_of(conf))
+        from pyalluxio.processes import fuse
+
+        os.chdir("/")  # or the process would keep the user's folder from being unmounted
+        files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+        current_request.set(None)
+        fuse.run(conf, path, folder, wanted, mounted)
+
+    if foreground:
+        serve(lambda: click.echo(done))
+    else:
+        background.start(serve, log_file, wanted.connect_timeout + START_TIMEOUT_S)
+        click.echo(done)
+
+
+@click.command("unmount", context_settings=HELP_NAMES)
+@click.argument("folder", metavar="DIR")
+@click.option("-f", "--force", is_flag=True, help="Also if it is in use; files that are being written are discarded.")
+@click.option(
+    "-w", "--wait", "wait_s", type=click.FloatRange(0), default=120.0, help="Seconds to wait for its process."
+)
+def unmount(folder: str, force: bool, wait_s: float) -> None:
+    """Unmount a folder, also after a crash, and wait until its process has ended. `umount DIR` works, too.
+
+    \b
+    Example:
+      alluxio fuse unmount /mnt/data
+    """
+    folder = mount_table.canonical(folder)
+    found = mount_table.at(folder)
+    if found is None:
+        raise NotFound(f"No cluster is mounted at {folder}. `alluxio fuse list` shows the mounts.")
+    state, pid = mount_table.state_of(found)
+    ticks = None if pid is None else proc.start_ticks(pid)
+    process = None if pid is None or ticks is None else proc.Identity(pid, ticks)
+    device.unmount(folder, lazily=force or state == mount_table.CRASHED, abort=force)
+    if process is not None:
+        if force:
+            process.signal(signal.SIGTERM)
+        if not process.wait(wait_s):
+            raise DeadlineExceeded(
+                f"{folder} is unmounted, but its process {pid} still runs after {wait_s:g} s: the mount is still used "
+                f"elsewhere, for example in a container. `kill {pid}` ends it."
+            )
+    click.echo(f"Unmounted {folder}.")
+
+
+@click.command("list", context_settings=HELP_NAMES)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def list_mounts(as_json: bool) -> None:
+    """List the folders of this host at which a cluster is mounted, with the state of their processes.
+
+    \b
+    Example:
+      alluxio fuse list
+    """
+    found = [(each, *mount_table.state_of(each)) for each in mount_table.mounts()]
+    rows = [
+        {"pid": pid, "mount_point": each.folder, "alluxio_path": each.source, "state": state}
+        for each, state, pid in found
+    ]
+    if as_json:
+        click.echo(json.dumps(rows, indent=2))
+    elif not rows:
+        click.echo("No folder is mounted.")
+    else:
+        lines = [list(rows[0]), *([str(value or "-") for value in row.values()] for row in rows)]
+        widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+        for line in lines:
+            click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+
+
+def _free_folder(named: str) -> str:
+    """Return the canonical folder to mount at, after removing what a crashed process has left there."""
+    folder = mount_table.canonical(named)
+    while (found := mount_table.at(folder)) is not None:
+        if mount_table.state_of(found)[0] != mount_table.CRASHED:
+            raise FailedPrecondition(f"{found.source} is already mounted at {folder}. Unmount it first.")
+        device.unmount(folder, lazily=True)
+        click.echo(f"Removed the mount that a crashed process had left at {folder}.", err=True)
+    if not Path(folder).is_dir():
+        raise NotFound(f"The local folder {folder} does not exist. Create it first: mkdir -p {folder}")
+    return folder
+
+
+def _log_folder(named: str, *, may_choose: bool) -> Path:
+    """Return a folder that this user can write; often the installation belongs to another one."""
+    state = Path(os.environ.get("XDG_STATE_HOME") or Path("~/.local/state").expanduser())
+    folders = [Path(named), state / "pyalluxio"] if may_choose else [Path(named)]
+    for folder in folders:
+        try:
+            folder.mkdir(parents=True, exist_ok=True, mode=0o750)
+        except OSError:
+            continue
+        if os.access(folder, os.W_OK | os.X_OK):
+            return folder.resolve()
+    raise FailedPrecondition(f"Cannot write the log in {named}. Choose another folder with -o log=FOLDER.")
+
+
+def _check_own_folders(folder: str, logs: Path, wanted: MountOptions) -> None:
+    """Refuse a mount that covers files of its own process, which would then wait for itself."""
+    used = {"the log": logs, "this program": Path(__file__), "Python": Path(os.__file__)}
+    if wanted.staging is not None:
+        used["the staging folder"] = Path(wanted.staging)
+    for what, path in used.items():
+        if path.resolve().is_relative_to(folder):
+            raise InvalidArgument(f"A mount at {folder} would cover {what}, {path}. Choose another folder.")
+    if wanted.staging is not None:
+        try:
+            tempfile.TemporaryFile(dir=wanted.staging).close()
+        except OSError as error:
+            raise InvalidArgument(
+                f"Cannot write in the staging folder {wanted.staging}: {error.strerror}. Create it, or choose another."
+            ) from None

@@ -1,0 +1,9 @@
+"""A path of the cluster as a mounted folder.
+
+connection, protocol     requests and replies on /dev/fuse
+requests                 decodes a request, calls one of the next three, encodes the reply
+names, files, metadata   operations on names, on open files, and on attributes
+draft, content, reading  a file that is being changed, and one that is being read
+tree, nodes              what the kernel knows of the namespace, and how it is kept current
+device, mount_table      mounting, unmounting, and finding mounts
+"""

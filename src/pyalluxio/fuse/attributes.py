@@ -1,0 +1,98 @@
+"""What the mount remembers of a file's status, and the two things that it keeps in extended attributes.
+
+The cluster has no symbolic links, and its clients cannot set a modification time:
+
+    fuse.symlink   the target of a link; the file has the same content, for other clients
+    fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
+                   once that time has changed, which it does with the directory's entries.
+"""
+
+from __future__ import annotations
+
+import stat
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from pyalluxio.ufs import fingerprint
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import FileInfo
+
+SYMLINK = "fuse.symlink"
+MTIME = "fuse.mtime"
+USER_PREFIX = "user."
+_TIME_NS_MAX = 1 << 92  # its seconds fit the kernel's 64 bits
+
+
+class Attributes(Struct, gc=False):
+    """The part of a status that outlives a request. `xattr` is replaced, never changed in place."""
+
+    file_id: int
+    kind: int  # S_IFREG, S_IFDIR or S_IFLNK
+    size_bytes: int
+    mode: int
+    owner: str
+    group: str
+    accessed_ms: int
+    modified_ms: int
+    is_complete: bool
+    ufs_fingerprint: str
+    xattr: Mapping[str, bytes]
+
+    @classmethod
+    def of(cls, status: FileInfo) -> Attributes:
+        """Take them from a status."""
+        xattr = {name: value for name, value in status.xattr.items() if name.startswith((USER_PREFIX, "fuse."))}
+        kind = kind_of(status)
+        return cls(
+            status.file_id,
+            kind,
+            len(xattr[SYMLINK]) if kind == stat.S_IFLNK else 0 if status.is_directory else max(0, status.length),
+            status.mode,
+            status.owner,
+            status.group,
+            status.last_access_time_ms,
+            status.last_modification_time_ms,
+            status.is_completed or kind != stat.S_IFREG,
+            status.ufs_fingerprint,
+            xattr,
+        )
+
+    @property
+    def modified_ns(self) -> int:
+        """The time that a program has set, else the master's."""
+        if MTIME in self.xattr:
+            own, _, masters = self.xattr[MTIME].partition(b"@")
+            try:
+                if (not masters or int(masters) == self.modified_ms) and abs(int(own)) < _TIME_NS_MAX:
+                    return int(own)
+            except ValueError:
+                pass  # any client can write the attribute
+        return self.modified_ms * 1_000_000
+
+    def mtime_value(self, modified_ns: int) -> bytes:
+        """Return the value of `MTIME` for a time."""
+        return (f"{modified_ns}@{self.modified_ms}" if self.kind == stat.S_IFDIR else str(modified_ns)).encode()
+
+    def is_same_file(self, now: Attributes) -> bool:
+        """Return whether the kernel may keep what it has cached, given a later status of the same path."""
+        if self.kind != now.kind or self.kind == stat.S_IFDIR:
+            return self.kind == now.kind
+        if (self.file_id, self.size_bytes, self.is_complete) != (now.file_id, now.size_bytes, now.is_complete):
+            return False
+        if self.ufs_fingerprint == now.ufs_fingerprint:
+            return True
+        before, after = fingerprint.parse(self.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)
+        return before is None or after is None or before.matches_content(after)
+
+
+def kind_of(status: FileInfo) -> int:
+    """Return the type bits of a status's mode."""
+    return stat.S_IFDIR if status.is_directory else stat.S_IFLNK if status.xattr.get(SYMLINK) else stat.S_IFREG
+
+
+def inode_number(file_id: int) -> int:
+    """Return the inode number of a file. The root has id 0, which programs take for a deleted entry."""
+    return file_id + 1

@@ -1,0 +1,160 @@
+"""The connection to the kernel: reads requests from /dev/fuse on the event loop, and runs each as a task.
+
+The kernel lets a program wait for a request until it is answered, even after SIGKILL. It reports every signal as an
+interrupt, harmless ones too. So a request is cancelled only if its caller is being killed and it changes nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import os
+import struct
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Protocol
+
+from pyalluxio.errors import AlluxioError, FailedPrecondition
+from pyalluxio.fuse import callers, protocol
+from pyalluxio.fuse.protocol import Feature, Op, Request
+from pyalluxio.fuse.refusals import errno_of
+
+log = logging.getLogger(__name__)
+
+# Read-ahead and releases. Every other request has a thread waiting for it, which bounds their number.
+BACKGROUND_REQUESTS_MAX = 64
+KILLED_CHECK_S = 0.2
+_CANCELLABLE = frozenset({Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READDIRPLUS, Op.STATFS, Op.ACCESS, Op.GETXATTR})
+
+Handler = Callable[[Request], Awaitable[bytes]]
+
+
+class Operations(Protocol):
+    """What the connection needs of a file system."""
+
+    def handler(self, op: int) -> Handler | None: ...
+    def forget(self, node_id: int, lookups: int) -> None: ...
+    def report(self, request: Request, error: Exception) -> None: ...
+
+
+class Connection:
+    """Serves one mount. `started` is set once the kernel uses it, and `ended` once it is unmounted or aborted."""
+
+    def __init__(self, descriptor: int, operations: Operations, read_ahead_bytes: int) -> None:
+        self._descriptor = descriptor
+        self._operations = operations
+        self._read_ahead_bytes = read_ahead_bytes
+        self._loop = asyncio.get_running_loop()
+        self._buffer = memoryview(bytearray(protocol.TRANSFER_BYTES_MAX + 4096))
+        self._running: dict[int, tuple[Request, asyncio.Task[None]]] = {}
+        self._kernel_minor = 0
+        self.started: asyncio.Future[None] = self._loop.create_future()
+        self.ended = asyncio.Event()
+        os.set_blocking(descriptor, False)
+        self._loop.add_reader(descriptor, self._receive)
+
+    async def close(self, timeout_s: float) -> None:
+        """Give the running requests this long, then disconnect; programs with open files get ENOTCONN."""
+        self._stop_receiving()
+        tasks = [task for _, task in self._running.values()]
+        if tasks:
+            await asyncio.wait(tasks, timeout=timeout_s)
+        os.close(self._descriptor)
+        self._descriptor = -1
+        for task in tasks:
+            task.cancel()
+
+    def prune(self, node_ids: Sequence[int]) -> None:
+        """Ask the kernel to forget those of the nodes that are not in use; older kernels wait for memory pressure."""
+        if self._kernel_minor >= protocol.MINOR_WITH_PRUNE:
+            count = len(node_ids)
+            self._send(0, protocol.NOTIFY_PRUNE, protocol.PRUNE_OUT.pack(count) + struct.pack(f"={count}Q", *node_ids))
+
+    def _receive(self) -> None:
+        try:
+            length = os.readv(self._descriptor, [self._buffer])
+        except (BlockingIOError, FileNotFoundError):  # the latter: the request was withdrawn
+            return
+        except OSError as error:
+            if error.errno != errno.ENODEV:
+                log.error("Cannot read requests from the kernel: %s", error)
+            self._stop_receiving()
+            return
+        header = protocol.IN_HEADER
+        request = Request(*header.unpack_from(self._buffer)[1:], bytes(self._buffer[header.size : length]))  # type: ignore[call-arg]
+        handler = self._operations.handler(request.op)
+        if handler is None:
+            self._handle_here(request)
+        else:
+            self._running[request.id] = request, self._loop.create_task(self._answer(handler, request))
+
+    def _stop_receiving(self) -> None:
+        if not self.ended.is_set():
+            self._loop.remove_reader(self._descriptor)
+            self.ended.set()
+
+    async def _answer(self, handler: Handler, request: Request) -> None:
+        result, number = b"", errno.EINTR
+        try:
+            result, number = await handler(request), 0
+        except (AlluxioError, OSError) as error:
+            number = errno_of(error)
+            self._operations.report(request, error)
+        except Exception:
+            # Ending the process would discard the open files of every other program.
+            log.exception("%s failed", Op(request.op).name)
+            number = errno.EIO
+        finally:
+            del self._running[request.id]
+            self._send(request.id, -number, result)
+
+    def _send(self, request_id: int, error: int, result: bytes = b"") -> None:
+        if self._descriptor < 0:
+            return
+        header = protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(result), error, request_id)
+        try:
+            os.writev(self._descriptor, [header, result])
+        except OSError as failure:
+            if failure.errno not in (errno.ENOENT, errno.ENODEV):  # unmounted meanwhile
+                log.error("The kernel refused a reply of %d bytes: %s", len(result), failure)
+
+    def _handle_here(self, request: Request) -> None:
+        body = request.body
+        match request.op:
+            case Op.FORGET:
+                self._operations.forget(request.node_id, *protocol.NUMBER.unpack_from(body))
+            case Op.BATCH_FORGET:
+                for node_id, lookups in protocol.FORGET_ONE.iter_unpack(body[protocol.WORD.size :]):
+                    self._operations.forget(node_id, lookups)
+            case Op.INTERRUPT:
+                self._cancel_if_killed(*protocol.NUMBER.unpack_from(body))
+            case Op.INIT:
+                self._negotiate(request)
+            case _:  # the kernel does not ask again, and uses its own fallback
+                self._send(request.id, -errno.ENOSYS)
+
+    def _cancel_if_killed(self, request_id: int, *, may_cancel: bool = False) -> None:
+        """Watch an interrupted request until it ends: the kernel reports only the first signal."""
+        request, task = self._running.get(request_id, (None, None))
+        if request is None or task is None or request.op not in _CANCELLABLE:
+            return
+        if may_cancel and callers.is_being_killed(request.pid):
+            task.cancel()
+        else:
+            self._loop.call_later(KILLED_CHECK_S, lambda: self._cancel_if_killed(request_id, may_cancel=True))
+
+    def _negotiate(self, request: Request) -> None:
+        major, minor, _, offered = protocol.INIT_IN.unpack_from(request.body)
+        if major != protocol.MAJOR or minor < protocol.MINOR_MIN:
+            self._send(request.id, -errno.EPROTO)
+            needed = f"{protocol.MAJOR}.{protocol.MINOR_MIN} (Linux 3.15)"
+            self.started.set_exception(FailedPrecondition(f"The kernel has FUSE {major}.{minor}; {needed} is needed."))
+            return
+        self._kernel_minor = minor
+        reply = protocol.INIT_OUT.pack(
+            *(protocol.MAJOR, min(minor, protocol.MINOR), self._read_ahead_bytes, offered & sum(Feature)),
+            *(BACKGROUND_REQUESTS_MAX, BACKGROUND_REQUESTS_MAX * 3 // 4, protocol.TRANSFER_BYTES_MAX, 1),
+            protocol.TRANSFER_BYTES_MAX // os.sysconf("SC_PAGE_SIZE"),
+        )
+        self._send(request.id, 0, reply)
+        self.started.set_result(None)

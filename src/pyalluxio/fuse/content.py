@@ -1,0 +1,143 @@
+"""Where the bytes of a file are while it is being written: in memory, on the local disk, or on their way to workers.
+
+Each kind has the bytes from 0 to `length`. A gap before a write reads as zeros.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_writer import AsyncFileWriter
+
+FILE_BYTES_MAX = 8 << 20  # in memory
+MOUNT_BYTES_MAX = 256 << 20
+CHUNK_BYTES = 1 << 20
+
+
+class Budget:
+    """The memory that all files of a mount use."""
+
+    def __init__(self) -> None:
+        self.used_bytes = 0
+
+    def allows(self, length: int, new_length: int) -> bool:
+        """Return whether a file in memory may have a new length."""
+        if new_length <= length:
+            return True
+        return new_length <= FILE_BYTES_MAX and self.used_bytes + new_length - length <= MOUNT_BYTES_MAX
+
+
+class InMemory:
+    """A small file."""
+
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+        self._data = bytearray()
+
+    @property
+    def length(self) -> int:
+        return len(self._data)
+
+    async def read(self, offset: int, count: int) -> bytes:
+        return bytes(memoryview(self._data)[offset : offset + count])
+
+    async def write(self, offset: int, data: bytes | memoryview) -> None:
+        before = len(self._data)
+        if offset > before:
+            self._data += bytes(offset - before)
+        self._data[offset : offset + len(data)] = data
+        self._budget.used_bytes += len(self._data) - before
+
+    async def cut(self, length: int) -> None:
+        self._budget.used_bytes -= len(self._data) - length
+        del self._data[length:]
+
+    async def discard(self) -> None:
+        await self.cut(0)
+
+
+class Staged:
+    """A file without a name in the staging folder, so that a crash leaves nothing behind."""
+
+    def __init__(self, folder: str) -> None:
+        self._file = tempfile.TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - closed by `discard`
+        self.length = 0
+
+    async def read(self, offset: int, count: int) -> bytes:
+        return await asyncio.to_thread(os.pread, self._file.fileno(), count, offset)
+
+    async def write(self, offset: int, data: bytes | memoryview) -> None:
+        done = 0
+        while done < len(data):
+            done += await asyncio.to_thread(os.pwrite, self._file.fileno(), data[done:], offset + done)
+        self.length = max(self.length, offset + done)
+
+    async def cut(self, length: int) -> None:
+        await asyncio.to_thread(self._file.truncate, length)
+        self.length = length
+
+    async def discard(self) -> None:
+        await asyncio.to_thread(self._file.close)
+
+
+class Streamed:
+    """A file that goes to the workers as it is written; it can only grow. Without a writer the bytes are dropped.
+
+    One chunk is sent while the program produces the next, so an error is raised by a later write or by `complete`.
+    """
+
+    def __init__(self, writer: AsyncFileWriter | None) -> None:
+        self._writer = writer
+        self._gathered = bytearray()
+        self._sending: asyncio.Task[int] | None = None
+        self.length = 0
+
+    async def write(self, offset: int, data: bytes | memoryview) -> None:
+        if self._writer is None:
+            self.length = max(self.length, offset + len(data))
+            return
+        assert offset >= self.length
+        while self.length < offset:
+            await self._append(bytes(min(CHUNK_BYTES, offset - self.length)))
+        await self._append(data)
+
+    async def complete(self, length: int) -> int:
+        """Complete the file with this length; return its id."""
+        assert self._writer is not None
+        await self.write(length, b"")
+        await self._sent()
+        await self._writer.write(self._gathered)
+        await self._writer.close()
+        return self._writer.status.file_id
+
+    async def discard(self) -> None:
+        sending, self._sending = self._sending, None
+        writer, self._writer = self._writer, None
+        if sending is not None:
+            await asyncio.gather(sending, return_exceptions=True)  # its result no longer matters
+        if writer is not None:
+            await writer.cancel()
+
+    async def _append(self, data: bytes | memoryview) -> None:
+        assert self._writer is not None
+        self.length += len(data)
+        chunk: bytes | bytearray | memoryview = data
+        if self._gathered or len(data) < CHUNK_BYTES:
+            self._gathered += data
+            if len(self._gathered) < CHUNK_BYTES:
+                return
+            chunk, self._gathered = self._gathered, bytearray()
+        await self._sent()
+        self._sending = asyncio.create_task(self._writer.write(chunk))
+
+    async def _sent(self) -> None:
+        sending, self._sending = self._sending, None
+        if sending is not None:
+            await sending
+
+
+Content = InMemory | Staged | Streamed

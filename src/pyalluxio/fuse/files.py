@@ -1,0 +1,248 @@
+"""Open files: which descriptor reads or writes what, and when a draft is committed.
+
+The kernel sends FLUSH for every close(2), also of a duplicate or in a child process, and only its result reaches the
+program. RELEASE follows the last one, unseen by the program. So FLUSH commits, unless /proc shows that the file is
+still open for writing and another FLUSH will come. If /proc does not show that, a commit too many costs time but no
+data. Only an empty file then waits for RELEASE: a shell closes a duplicate before `command > file` has begun.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import logging
+import os
+from collections.abc import AsyncIterator
+from itertools import count
+from time import monotonic
+from typing import NamedTuple
+
+from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
+from pyalluxio.fuse import callers
+from pyalluxio.fuse.attributes import Attributes
+from pyalluxio.fuse.content import Budget
+from pyalluxio.fuse.draft import Draft
+from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.reading import Reading
+from pyalluxio.fuse.refusals import Refused, stale
+from pyalluxio.fuse.tree import Tree
+
+log = logging.getLogger(__name__)
+
+PROC_TIMEOUT_S = 1.0
+
+
+class Handle(NamedTuple):
+    """One open(2) with all its duplicates; `draft` is None if it only reads."""
+
+    node: Node
+    reading: Reading
+    draft: Draft | None
+    opener_pid: int
+
+
+class Files:
+    """The open files of one mount."""
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self._budget = Budget()
+        self._handles: dict[int, Handle] = {}
+        self._handle_ids = count(1)
+        self._drafts: dict[Node, Draft] = {}
+
+    async def open(self, node: Node, flags: int, pid: int) -> int:
+        """Return a new handle. Asks the master, so a file that another client has closed is seen as it is now."""
+        tree = self._tree
+        async with tree.gate.using(node):
+            file = None
+            if not node.is_dirty and not (node.is_deleted and node.handles):
+                if is_writing(flags):
+                    await self._check_writable(node, replaces=bool(flags & os.O_TRUNC))
+                else:
+                    file = await self._open_reader(node)
+            draft = self._join_draft(node) if is_writing(flags) else None
+            handle_id = self._add(Handle(node, Reading(tree, node, file), draft, pid))
+            if draft is not None and flags & os.O_TRUNC:
+                try:
+                    await draft.truncate(0)
+                except BaseException:
+                    await self._release(handle_id)
+                    raise
+            return handle_id
+
+    def open_created(self, node: Node, writer: AsyncFileWriter, pid: int) -> int:
+        """Return the handle of a file that was just created."""
+        self._drafts[node] = Draft(self._tree, node, self._budget, writer)
+        return self._add(Handle(node, Reading(self._tree, node), self._join_draft(node), pid))
+
+    async def read(self, handle_id: int, offset: int, count: int) -> bytes:
+        """Return `count` bytes, fewer only at the end of the file."""
+        node, reading, _, _ = self._handles[handle_id]
+        async with self._tree.gate.using(node):
+            draft = self._drafts.get(node)
+            data = None if draft is None else await draft.read(offset, count)
+            return await reading.read(offset, count) if data is None else data
+
+    async def write(self, handle_id: int, offset: int, data: memoryview) -> None:
+        """Write all of `data`."""
+        node, _, draft, _ = self._handles[handle_id]
+        assert draft is not None
+        async with self._tree.gate.using(node):
+            await draft.write(offset, data)
+
+    async def truncate(self, node: Node, size_bytes: int) -> None:
+        """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""
+        if not self._has_writers(node) and not node.is_deleted:
+            await self._check_writable(node, replaces=size_bytes == 0)
+        draft = self._join_draft(node)
+        try:
+            await draft.truncate(size_bytes)
+        finally:
+            await self._leave_draft(node, draft)
+
+    async def flush(self, handle_id: int, pid: int) -> None:
+        """Handle the close of one descriptor."""
+        node, _, draft, opener_pid = self._handles[handle_id]
+        if draft is None:
+            return
+        if node.is_dirty and not node.is_deleted:
+            is_held = await _still_write({opener_pid, pid}, node)
+            if node.is_dirty and (is_held or (is_held is None and not node.attributes.size_bytes)):
+                draft.is_closed_in_doubt = not is_held
+                return
+        async with self._tree.gate.using(node):
+            await draft.commit()
+
+    async def sync(self, node: Node) -> None:
+        """Commit what any descriptor has written to a file."""
+        if (draft := self._drafts.get(node)) is not None:
+            async with self._tree.gate.using(node):
+                await draft.commit()
+
+    async def release(self, handle_id: int) -> None:
+        """Drop a handle; the last writer commits what no close has, such as changes through a memory map."""
+        async with self._tree.gate.using(self._handles[handle_id].node):
+            await self._release(handle_id)
+
+    @contextlib.asynccontextmanager
+    async def between_changes(self, node: Node) -> AsyncIterator[None]:
+        """Keep a node from being written or committed meanwhile."""
+        draft = self._drafts.get(node)
+        async with contextlib.nullcontext() if draft is None else draft.lock:
+            yield
+
+    async def commit_below(self, top: Node) -> None:
+        """Commit the drafts at and below a node that is about to be renamed: their writers know only the old path."""
+        for node, draft in list(self._drafts.items()):
+            if node.is_dirty and top in node.upwards():
+                await draft.commit()
+
+    @contextlib.asynccontextmanager
+    async def deleting(self, node: Node | None) -> AsyncIterator[None]:
+        """Let descriptors of a file outlive its name, which the body removes from the cluster."""
+        if node is None:
+            yield
+            return
+        draft = self._draft(node) if node.handles else None
+        if draft is not None:
+            await draft.keep_here()
+        yield
+        node.is_deleted = True
+        self._tree.nodes.detach(node)
+        if draft is not None:
+            await draft.deleted()
+
+    async def close(self) -> None:
+        """End all drafts, since the mount ends. Files that programs still have open are discarded."""
+        for node, draft in list(self._drafts.items()):
+            if draft.is_closed_in_doubt:
+                with contextlib.suppress(AlluxioError, OSError):  # the draft logs it
+                    await draft.commit()
+            elif node.is_dirty and not node.is_deleted:
+                path = self._tree.nodes.find_path(node) or node.name
+                log.error("The changes of %s are discarded: it is still open while the mount ends.", path)
+            await draft.close()
+
+    async def _open_reader(self, node: Node) -> AsyncFileReader:
+        nodes, asked_s = self._tree.nodes, monotonic()
+        try:
+            file = await self._tree.fs.open_file(nodes.path(node))
+        except FileIncomplete as error:
+            raise Refused(errno.EBUSY, str(error)) from error
+        except (NotFound, IsDirectory, NotDirectory):
+            nodes.update(node, None, asked_s)
+            raise stale() from None
+        if not nodes.update(node, Attributes.of(file.status), asked_s):
+            await file.close()
+            raise stale()
+        return file
+
+    async def _check_writable(self, node: Node, *, replaces: bool) -> None:
+        tree = self._tree
+        await tree.refresh(node)
+        path = tree.nodes.path(node)
+        if not node.attributes.is_complete and not node.is_dirty and not replaces:
+            raise Refused(errno.EBUSY, f"{path} is incomplete: another client is writing it, or its writer died.")
+        await tree.fs.check_access(path, "-w-")
+
+    def _add(self, handle: Handle) -> int:
+        handle_id = next(self._handle_ids)
+        self._handles[handle_id] = handle
+        handle.node.handles += 1
+        return handle_id
+
+    async def _release(self, handle_id: int) -> None:
+        node, reading, draft, _ = self._handles.pop(handle_id)
+        try:
+            if draft is not None:
+                await self._leave_draft(node, draft)
+        finally:
+            node.handles -= 1
+            await self._drop_unused_draft(node)
+            self._tree.nodes.forget(node.id, 0)
+            await reading.close()
+
+    def _has_writers(self, node: Node) -> bool:
+        return node in self._drafts and self._drafts[node].writers > 0
+
+    def _draft(self, node: Node) -> Draft:
+        if node not in self._drafts:
+            self._drafts[node] = Draft(self._tree, node, self._budget)
+        return self._drafts[node]
+
+    def _join_draft(self, node: Node) -> Draft:
+        draft = self._draft(node)
+        draft.writers += 1
+        return draft
+
+    async def _leave_draft(self, node: Node, draft: Draft) -> None:
+        draft.writers -= 1
+        try:
+            if not draft.writers and node.is_dirty:
+                await draft.commit()
+        finally:
+            await self._drop_unused_draft(node)
+
+    async def _drop_unused_draft(self, node: Node) -> None:
+        draft = self._drafts.get(node)
+        # A dirty one without writers is being committed by another task, which drops it afterwards.
+        if draft is not None and not draft.writers and not (node.handles if node.is_deleted else node.is_dirty):
+            del self._drafts[node]
+            await draft.close()
+
+
+def is_writing(flags: int) -> bool:
+    """Return whether the flags of open(2) ask for changes."""
+    return bool(flags & (os.O_ACCMODE | os.O_TRUNC))
+
+
+async def _still_write(pids: set[int], node: Node) -> bool | None:
+    try:
+        async with asyncio.timeout(PROC_TIMEOUT_S):
+            return await asyncio.to_thread(callers.still_write, pids, node.name, node.inode)
+    except TimeoutError:
+        return None

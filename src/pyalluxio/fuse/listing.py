@@ -1,0 +1,45 @@
+"""Reading a directory page by page, so that one of any size needs the memory of one page.
+
+Each page starts after the last name of the one before, so entries may be deleted meanwhile, as `rm -r` does.
+"""
+
+from __future__ import annotations
+
+from time import monotonic
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.tree import Tree
+
+PAGE_ENTRIES = 1000
+
+
+class Listing:
+    """One open directory. `asked_s` is when the current page was requested."""
+
+    def __init__(self, tree: Tree, node: Node) -> None:
+        self._tree = tree
+        self.node = node
+        self.asked_s = 0.0
+        self.rewind()
+
+    def rewind(self) -> None:
+        """Start again with what the directory has now."""
+        self._page: list[FileInfo] = []
+        self._first = 0  # the index of the page's first entry
+        self._has_more = True
+
+    async def entries_from(self, index: int) -> list[FileInfo]:
+        """Return the entries from an index to the end of their page; none at the end of the directory."""
+        if index < self._first:
+            self.rewind()
+        while index >= self._first + len(self._page) and self._has_more:
+            asked_s = monotonic()
+            page, has_more, _ = await self._tree.fs.list_status_partial(
+                self._tree.nodes.path(self.node),
+                batch_size=PAGE_ENTRIES,
+                start_after=self._page[-1].name if self._page else None,
+            )
+            self._first += len(self._page)
+            self._page, self._has_more, self.asked_s = page, has_more and bool(page), asked_s
+        return self._page[index - self._first :]

@@ -1,0 +1,73 @@
+"""The folders of this host at which a cluster is mounted. The kernel's table is the only record of them."""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import threading
+from pathlib import Path
+from typing import NamedTuple
+
+TYPE = "fuse.alluxio"
+# The mount's process answers this extended attribute with its id, without a call to the cluster.
+PID_ATTRIBUTE = b"system.alluxio.pid"
+ANSWER_TIMEOUT_S = 5.0
+
+RUNNING, CRASHED, SILENT, FOREIGN = "running", "crashed", "not responding", "of another user"
+
+
+class Mount(NamedTuple):
+    """One line of the table; `device` is `major:minor`."""
+
+    source: str
+    folder: str
+    device: str
+
+
+def mounts() -> list[Mount]:
+    """Return the mounts of clusters, the oldest first."""
+    return parse(Path("/proc/self/mountinfo").read_bytes())
+
+
+def parse(table: bytes) -> list[Mount]:
+    """Return the mounts of clusters in the text of a mountinfo file."""
+    found = []
+    for line in table.split(b"\n"):
+        mount, _, file_system = (part.split(b" ") for part in line.partition(b" - "))
+        if file_system[0] == TYPE.encode():
+            found.append(Mount(_unescaped(file_system[1]), _unescaped(mount[4]), mount[2].decode()))
+    return found
+
+
+def at(folder: str) -> Mount | None:
+    """Return the topmost mount at a `canonical` folder."""
+    return next((mount for mount in reversed(mounts()) if mount.folder == folder), None)
+
+
+def canonical(folder: str) -> str:
+    """Return a folder as the table names it, without asking a mount there, which may not answer."""
+    given = Path(os.path.abspath(folder))  # noqa: PTH100 - pathlib would keep `..`
+    plain = str(given.parent.resolve() / given.name)
+    return plain if at(plain) is not None else os.path.realpath(plain)
+
+
+def state_of(mount: Mount) -> tuple[str, int | None]:
+    """Return the state of a mount, and the id of its process if that answers."""
+    answers: list[tuple[str, int | None]] = []
+
+    def ask() -> None:
+        try:
+            answers.append((RUNNING, int(os.getxattr(mount.folder, PID_ATTRIBUTE))))
+        except OSError as error:
+            is_dead = error.errno in (errno.ENOTCONN, errno.ECONNABORTED)
+            answers.append((CRASHED if is_dead else FOREIGN, None))
+
+    thread = threading.Thread(target=ask, daemon=True)
+    thread.start()
+    thread.join(ANSWER_TIMEOUT_S)
+    return answers[0] if answers else (SILENT, None)
+
+
+def _unescaped(field: bytes) -> str:
+    return os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), field))

@@ -1,0 +1,189 @@
+"""Operations on names: looking up, creating, deleting and renaming."""
+
+from __future__ import annotations
+
+import errno
+import logging
+import os
+import stat
+from time import monotonic
+
+from pyalluxio import path as paths
+from pyalluxio.client import local_calls
+from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.fuse import changes
+from pyalluxio.fuse.attributes import SYMLINK, Attributes
+from pyalluxio.fuse.files import Files
+from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.protocol import Request
+from pyalluxio.fuse.refusals import Refused, stale
+from pyalluxio.fuse.tree import Tree
+from pyalluxio.obs.log import once
+
+log = logging.getLogger(__name__)
+
+
+def existing_name(raw: bytes) -> str:
+    """Return a name from the kernel as text. Raises ENOENT if the cluster cannot have it."""
+    if len(raw) > paths.NAME_BYTES_MAX:
+        raise Refused(errno.ENAMETOOLONG)
+    try:
+        name = raw.decode()
+    except UnicodeDecodeError:
+        raise Refused(errno.ENOENT) from None
+    if paths.problem_of_new_name(name):
+        raise Refused(errno.ENOENT)
+    return name
+
+
+def new_name(raw: bytes) -> str:
+    """Return a name to create as text. Raises EILSEQ if it is not UTF-8, and EINVAL if the cluster refuses it."""
+    try:
+        problem = paths.problem_of_new_name(raw.decode())
+    except UnicodeDecodeError:
+        raise Refused(errno.EILSEQ, f"The name {raw!r} is not UTF-8. Choose another name.") from None
+    if problem:
+        raise Refused(errno.EINVAL, f'"{raw.decode()}" cannot be created: in Alluxio {problem}. Choose another name.')
+    return existing_name(raw)
+
+
+class Names:
+    """The kernel has checked the types of the files, and holds the lock of a directory that is changed."""
+
+    def __init__(self, tree: Tree, files: Files) -> None:
+        self._tree = tree
+        self._files = files
+
+    async def look_up(self, parent: Node, name: str) -> Node | None:
+        """Return the node of a name; None if it does not exist."""
+        async with self._tree.gate.using(parent.children.get(name, parent)):
+            node = parent.children.get(name)
+            return node if node is not None and node.is_dirty else await self._tree.look_up(parent, name)
+
+    async def create(self, parent: Node, name: str, flags: int, mode: int, caller: Request) -> tuple[Node, int]:
+        """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
+        tree = self._tree
+        async with tree.gate.using(parent):
+            try:
+                writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777)
+            except AlreadyExists:
+                if flags & os.O_EXCL:
+                    raise
+                raise stale() from None  # the kernel starts again, and opens the file with its checks
+            node = self._added(parent, name, Attributes.of(writer.status))
+            node.attributes.is_complete = True
+            handle_id = self._files.open_created(node, writer, caller.pid)
+            if self._is_for_another_user(caller):  # the commit applies it
+                node.attributes.owner, node.attributes.group = self._names_of(caller)
+            return node, handle_id
+
+    async def make_directory(self, parent: Node, name: str, mode: int, caller: Request) -> Node:
+        """Create a directory."""
+        async with self._tree.gate.using(parent):
+            await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o777)
+            return await self._made(parent, name, caller)
+
+    async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
+        """Create an empty file, or a symbolic link."""
+        xattr = {SYMLINK: link_target} if link_target else None
+        async with self._tree.gate.using(parent):
+            await self._tree.fs.write_bytes(self._tree.path_in(parent, name), link_target, mode=mode, xattr=xattr)
+            return await self._made(parent, name, caller)
+
+    async def unlink(self, parent: Node, name: str) -> None:
+        """Delete a file."""
+        tree = self._tree
+        async with tree.gate.moving((parent, name)):
+            node = parent.children.get(name)
+            async with self._files.deleting(node):
+                try:
+                    await tree.fs.delete(tree.path_in(parent, name))
+                except NotFound:
+                    if node is None or not node.is_dirty:
+                        raise
+            parent.changed_s = monotonic()
+
+    async def remove_directory(self, parent: Node, name: str) -> None:
+        """Delete an empty directory."""
+        async with self._tree.gate.moving((parent, name)):
+            await self._remove_directory(parent, name)
+
+    async def rename(self, parent: Node, name: str, new_parent: Node, new: str, *, may_replace: bool) -> None:
+        """Rename a file or directory. A file replaces another one in one step, a directory an empty one in two."""
+        tree = self._tree
+        async with tree.gate.moving((parent, name), (new_parent, new)):
+            source, target = tree.path_in(parent, name), tree.path_in(new_parent, new)
+            node = parent.children.get(name)
+            if node is None:
+                raise stale()
+            await self._files.commit_below(node)
+            try:
+                if not may_replace:
+                    await tree.fs.rename(source, target)
+                elif new in new_parent.children:
+                    await self._replace(node, new_parent, new)
+                else:
+                    try:
+                        await tree.fs.rename(source, target)
+                    except AlreadyExists:
+                        await self._replace(node, new_parent, new)
+            except InvalidArgument as error:
+                await self._refuse_other_storage(source, paths.parent(target), error)
+                raise
+            tree.nodes.move(node, new_parent, new)
+            parent.changed_s = new_parent.changed_s = monotonic()
+            node.known_s = monotonic()  # an answer about the target that is still on its way must not detach the node
+
+    async def _replace(self, node: Node, new_parent: Node, new: str) -> None:
+        tree = self._tree
+        source, target = tree.nodes.path(node), tree.path_in(new_parent, new)
+        if node.attributes.kind != stat.S_IFDIR:
+            async with self._files.deleting(new_parent.children.get(new)):
+                await local_calls.replace(tree.fs, await tree.fs.get_status(source), target)
+            return
+        existing = await tree.status(target)
+        if existing is not None:
+            if not existing.is_directory:
+                raise Refused(errno.ENOTDIR)
+            await self._refuse_other_storage(source, target, None)
+            await self._remove_directory(new_parent, new)
+        await tree.fs.rename(source, target)
+
+    async def _refuse_other_storage(self, source: str, target: str, cause: Exception | None) -> None:
+        """Raise EXDEV between two under storages, on which `mv` copies; and EBUSY for a mount point of the cluster."""
+        here, there = await self._tree.fs.get_status(source), await self._tree.fs.get_status(target)
+        if here.is_mount_point:
+            raise Refused(errno.EBUSY, f"{source} is a mount point of the cluster, and cannot be renamed.") from cause
+        if here.mount_id != there.mount_id:
+            raise Refused(errno.EXDEV) from cause
+
+    async def _remove_directory(self, parent: Node, name: str) -> None:
+        fs, path = self._tree.fs, self._tree.path_in(parent, name)
+        async with self._files.deleting(parent.children.get(name)):
+            try:
+                await fs.delete(path)
+            except FailedPrecondition as error:
+                # The status also stands for an under storage that refuses.
+                is_plain = (await fs.get_status(path)).length > 0
+                raise Refused(errno.ENOTEMPTY, "" if is_plain else str(error)) from error
+        parent.changed_s = monotonic()
+
+    def _added(self, parent: Node, name: str, attributes: Attributes) -> Node:
+        parent.changed_s = monotonic()
+        return self._tree.nodes.add(parent, name, attributes, monotonic())
+
+    async def _made(self, parent: Node, name: str, caller: Request) -> Node:
+        path = self._tree.path_in(parent, name)
+        attributes = Attributes.of(await self._tree.fs.get_status(path))
+        if self._is_for_another_user(caller):
+            try:
+                await changes.change_owner(self._tree, path, attributes, *self._names_of(caller))
+            except Refused:
+                once(log, logging.WARNING, "New files keep the mount's user as owner: only a superuser can change it.")
+        return self._added(parent, name, attributes)
+
+    def _is_for_another_user(self, caller: Request) -> bool:
+        return caller.uid != os.geteuid() and self._tree.users.fixed is None
+
+    def _names_of(self, caller: Request) -> tuple[str, str]:
+        return self._tree.users.name_of(caller.uid), self._tree.groups.name_of(caller.gid)

@@ -1,0 +1,145 @@
+"""The files and directories that the kernel knows, by node id. No I/O; the caller passes the time.
+
+Rule 1: a node is one version of a file. If another client replaces the file, its path gets a new node, and with it a
+        new page cache. The old node is detached, so the two versions can never be mixed.
+Rule 2: changes through this mount keep the node, since the kernel's cache has seen them.
+Rule 3: a status counts only if it was requested after the node's last change, and not while the node has changes
+        that the cluster lacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import count, islice
+
+from pyalluxio import path as paths
+from pyalluxio.fuse.attributes import Attributes, inode_number
+from pyalluxio.fuse.protocol import ROOT_ID
+from pyalluxio.fuse.refusals import stale
+
+
+class Node:
+    """A file, directory or link.
+
+    known_s     when `attributes` were requested or changed
+    changed_s   when this mount last changed the directory's entries
+    is_dirty    `attributes` describe a draft that the cluster does not have yet
+    is_deleted  it was unlinked or replaced through this mount
+    """
+
+    __slots__ = (
+        *("attributes", "changed_s", "children", "handles", "id", "inode", "is_deleted", "is_dirty", "known_s"),
+        *("lookups", "name", "parent"),
+    )
+
+    def __init__(self, node_id: int, attributes: Attributes, known_s: float) -> None:
+        self.id = node_id
+        self.inode = inode_number(attributes.file_id)
+        self.attributes = attributes
+        self.known_s = known_s
+        self.changed_s = 0.0
+        self.parent: Node | None = None
+        self.name = ""
+        self.children: dict[str, Node] = {}
+        self.lookups = 0
+        self.handles = 0
+        self.is_dirty = False
+        self.is_deleted = False
+
+    def upwards(self) -> Iterator[Node]:
+        """Yield this node and its ancestors."""
+        node: Node | None = self
+        while node is not None:
+            yield node
+            node = node.parent
+
+
+class Nodes:
+    """All nodes of one mount, oldest first. A node stays until the kernel has forgotten and closed it."""
+
+    def __init__(self, root_path: str, root: Attributes, now_s: float) -> None:
+        self.root = Node(ROOT_ID, root, now_s)
+        self._root_path = root_path
+        self._by_id = {ROOT_ID: self.root}
+        self._ids = count(ROOT_ID + 1)
+
+    def __len__(self) -> int:
+        return len(self._by_id)
+
+    def __getitem__(self, node_id: int) -> Node:
+        try:
+            return self._by_id[node_id]
+        except KeyError:
+            raise stale() from None
+
+    def find_path(self, node: Node) -> str | None:
+        """Return a node's path in the cluster; None if it or an ancestor is detached."""
+        names = []
+        while node.parent is not None:
+            names.append(node.name)
+            node = node.parent
+        if node is not self.root:
+            return None
+        return paths.join(self._root_path, "/".join(reversed(names))) if names else self._root_path
+
+    def path(self, node: Node) -> str:
+        """Return a node's path in the cluster. Raises ESTALE if it has none."""
+        path = self.find_path(node)
+        if path is None:
+            raise stale()
+        return path
+
+    def learn(self, parent: Node, name: str, found: Attributes | None, asked_s: float) -> Node | None:
+        """Take in what the master had at a name, None for nothing; return the node that the name has now."""
+        node = parent.children.get(name)
+        if node is not None and self.update(node, found, asked_s):
+            return node
+        return None if found is None else self.add(parent, name, found, asked_s)
+
+    def update(self, node: Node, found: Attributes | None, asked_s: float) -> bool:
+        """Take in what the master had at a node's path; return False if that was another file, or none."""
+        if node.is_dirty or asked_s < node.known_s:
+            return True
+        if found is None or not node.attributes.is_same_file(found):
+            self.detach(node)
+            return False
+        node.attributes, node.known_s = found, asked_s
+        return True
+
+    def add(self, parent: Node, name: str, attributes: Attributes, known_s: float) -> Node:
+        """Return a new node at a name, in place of the one that was there."""
+        node = Node(next(self._ids), attributes, known_s)
+        self._by_id[node.id] = node
+        self.move(node, parent, name)
+        return node
+
+    def move(self, node: Node, parent: Node, name: str) -> None:
+        """Give a node another name, in place of the node that had it."""
+        self.detach(node)
+        if name in parent.children:
+            self.detach(parent.children[name])
+        node.parent, node.name = parent, name
+        parent.children[name] = node
+
+    def detach(self, node: Node) -> None:
+        """Remove a node's name."""
+        if node.parent is not None:
+            del node.parent.children[node.name]
+            node.parent = None
+
+    def forget(self, node_id: int, lookups: int) -> None:
+        """Subtract lookups that the kernel has dropped, and drop the node if nothing refers to it any more."""
+        node = self._by_id.get(node_id)
+        if node is None or node is self.root:
+            return
+        node.lookups -= lookups
+        if node.lookups <= 0 and not node.handles:
+            self.detach(node)
+            del self._by_id[node_id]
+
+    def take_oldest(self, number: int) -> list[int]:
+        """Return the ids of the oldest nodes, which count as the newest from now on."""
+        ids = list(islice(self._by_id, number))
+        for node_id in ids:
+            self._by_id[node_id] = self._by_id.pop(node_id)
+        return ids

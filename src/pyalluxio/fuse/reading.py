@@ -1,0 +1,88 @@
+"""Reading one version of a file for one open descriptor.
+
+Reads that follow each other share a stream, in which the worker sends ahead and fetches the next block from a distant
+storage in time. Other reads ask for their range alone, and run concurrently.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.errors import NotFound, OutOfRange
+from pyalluxio.fuse.attributes import Attributes
+from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.refusals import Refused, stale
+from pyalluxio.fuse.tree import Tree
+
+# After a seek. An abandoned stream wastes what was sent ahead, so a few neighbouring reads do not start one.
+STREAM_AFTER_BYTES = 1 << 20
+
+
+class Reading:
+    """Returns bytes of the node's version, or fails with ESTALE."""
+
+    def __init__(self, tree: Tree, node: Node, file: AsyncFileReader | None = None) -> None:
+        self._tree = tree
+        self._node = node
+        self._file = file
+        self._lock = asyncio.Lock()  # of opening and of the stream; it keeps the order of the requests
+        self._run_start = self._run_end = 0  # the latest reads that followed each other
+
+    async def read(self, offset: int, count: int) -> bytes:
+        """Return `count` bytes, fewer only at the end of the file."""
+        if offset != self._run_end:
+            self._run_start = offset
+        self._run_end = offset + count
+        is_sequential = self._run_start == 0 or offset - self._run_start >= STREAM_AFTER_BYTES
+        while True:
+            file_id = self._node.attributes.file_id
+            try:
+                return await self._read(offset, count, is_sequential)
+            except (NotFound, OutOfRange) as error:
+                if self._node.attributes.file_id == file_id:  # else this mount has stored a new version meanwhile
+                    raise self._replaced() from error
+
+    async def close(self) -> None:
+        """Release the blocks and streams."""
+        file, self._file = self._file, None
+        if file is not None:
+            await file.close()
+
+    async def _read(self, offset: int, count: int, is_sequential: bool) -> bytes:
+        async with self._lock:
+            file = await self._opened()
+            status = file.status
+            count = min(count, status.length - offset)
+            if count <= 0:
+                return b""
+            data = file.bytes_now(offset, count)
+            if data is None and (is_sequential or offset == file.tell()):
+                file.seek(offset)
+                data = await file.read(count)
+        if data is None:
+            data = await file.pread(offset, count)
+        # A reader that has returned nothing yet moves on to a new version by itself.
+        if file.status is not status and not Attributes.of(status).is_same_file(Attributes.of(file.status)):
+            await self.close()
+            raise OutOfRange(status.path)
+        return data
+
+    async def _opened(self) -> AsyncFileReader:
+        """Return the reader; a new one after this mount has renamed or rewritten the file."""
+        node, file = self._node, self._file
+        path = self._tree.nodes.find_path(node)
+        if file is not None and file.status.file_id == node.attributes.file_id and path in (None, file.status.path):
+            return file
+        await self.close()
+        if path is None:
+            raise self._replaced()
+        file = await self._tree.fs.open_file(path)
+        if not node.attributes.is_same_file(Attributes.of(file.status)):
+            await file.close()
+            raise OutOfRange(path)
+        self._file = file
+        return file
+
+    def _replaced(self) -> Refused:
+        return stale(f'"{self._node.name}" was replaced, renamed or deleted while it was open. Open it again.')

@@ -1,0 +1,45 @@
+"""The errno that a program gets for each error. The sentence behind it goes to the mount's log."""
+
+from __future__ import annotations
+
+import errno
+import os
+
+from pyalluxio.errors import AlluxioError, IsDirectory, NotDirectory, Status
+
+_BY_STATUS = {
+    Status.NOT_FOUND: errno.ENOENT,
+    Status.ALREADY_EXISTS: errno.EEXIST,
+    Status.PERMISSION_DENIED: errno.EACCES,
+    Status.INVALID_ARGUMENT: errno.EINVAL,
+    Status.RESOURCE_EXHAUSTED: errno.ENOSPC,
+    Status.OUT_OF_RANGE: errno.ESTALE,
+    Status.UNIMPLEMENTED: errno.EOPNOTSUPP,
+}
+# Programs provoke these all the time, and their usual text says everything.
+ORDINARY = frozenset({errno.ENOENT, errno.EEXIST, errno.ENODATA, errno.ENOTEMPTY, errno.ERANGE})
+
+
+class Refused(OSError):
+    """An operation that the mount itself refuses."""
+
+    def __init__(self, number: int, reason: str = "") -> None:
+        super().__init__(number, reason or os.strerror(number))
+        self.is_explained = bool(reason)
+
+
+def errno_of(error: Exception) -> int:
+    """Return the errno for an error of the cluster or of this host; EIO if none fits."""
+    if isinstance(error, AlluxioError) and not isinstance(error, IsDirectory | NotDirectory):
+        return _BY_STATUS.get(error.status, errno.EIO)
+    return (error.errno if isinstance(error, OSError) else None) or errno.EIO
+
+
+def is_worth_logging(error: Exception) -> bool:
+    """Return whether the error's sentence says more than its errno."""
+    return error.is_explained if isinstance(error, Refused) else errno_of(error) not in ORDINARY
+
+
+def stale(reason: str = "") -> Refused:
+    """Return the error for a file that is no longer at its path. Given a path, the kernel then looks it up again."""
+    return Refused(errno.ESTALE, reason)

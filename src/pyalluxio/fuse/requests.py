@@ -1,0 +1,283 @@
+"""One method for each request of the kernel: it decodes the arguments, calls the operation, and encodes the reply."""
+
+from __future__ import annotations
+
+import errno
+import logging
+import os
+import stat
+import time
+from collections.abc import Callable, Sequence
+from itertools import count
+
+from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.fuse import protocol
+from pyalluxio.fuse.attributes import SYMLINK, Attributes, inode_number, kind_of
+from pyalluxio.fuse.connection import Handler
+from pyalluxio.fuse.files import Files, is_writing
+from pyalluxio.fuse.listing import Listing
+from pyalluxio.fuse.metadata import Metadata, Wanted
+from pyalluxio.fuse.mount_table import PID_ATTRIBUTE
+from pyalluxio.fuse.names import Names, existing_name, new_name
+from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request
+from pyalluxio.fuse.refusals import Refused, errno_of, is_worth_logging
+from pyalluxio.fuse.tree import Tree
+
+log = logging.getLogger(__name__)
+
+# Beyond this number listings add no nodes, and the kernel is asked to forget the oldest ones. Each takes about 1 kB.
+NODES_MAX = 100_000
+PRUNED_AT_ONCE = 1000
+CAPACITY_VALID_S = 5.0
+_BLOCK_BYTES = 4096
+_FILES_FREE = 1 << 32
+
+
+class Requests:
+    """The file system of one mount. `prune` is set by the owner of the connection."""
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self._nodes = tree.nodes
+        self._files = Files(tree)
+        self._names = Names(tree, self._files)
+        self._metadata = Metadata(tree, self._files)
+        self._listings: dict[int, Listing] = {}
+        self._listing_ids = count(1)
+        self._capacity = b"", 0.0  # the reply, and until when it is valid
+        self._lookups_over_limit = 0
+        self._handlers = {int(op): getattr(self, f"_{op.name.lower()}", None) for op in Op}
+        self.prune: Callable[[Sequence[int]], None] = lambda _: None
+
+    def handler(self, op: int) -> Handler | None:
+        """Return the method for an operation; None if there is none."""
+        return self._handlers.get(op)
+
+    def forget(self, node_id: int, lookups: int) -> None:
+        """Take note that the kernel has dropped a node."""
+        self._nodes.forget(node_id, lookups)
+
+    def report(self, request: Request, error: Exception) -> None:
+        """Log why a request failed, since the program sees only the errno."""
+        if is_worth_logging(error):
+            try:
+                path = self._nodes.path(self._nodes[request.node_id])
+            except Refused:
+                path = "a deleted file"
+            reason = error.strerror if isinstance(error, Refused) else error
+            name = errno.errorcode[errno_of(error)]
+            log.warning("%s at %s by process %d: %s: %s", Op(request.op).name, path, request.pid, name, reason)
+
+    async def close(self) -> None:
+        """End the files that are still being written."""
+        await self._files.close()
+
+    # --- names ------------------------------------------------------------------------------------------------------
+
+    async def _lookup(self, request: Request) -> bytes:
+        node = await self._names.look_up(self._nodes[request.node_id], existing_name(request.body[:-1]))
+        return protocol.missing_entry(self._tree.options.negative_timeout) if node is None else self._entry(node)
+
+    async def _create(self, request: Request) -> bytes:
+        flags, mode = protocol.CREATE_IN.unpack_from(request.body)
+        name = new_name(request.body[protocol.CREATE_IN.size : -1])
+        node, handle_id = await self._names.create(self._nodes[request.node_id], name, flags, mode, request)
+        return self._entry(node) + self._opened(handle_id, is_written=True)
+
+    async def _mkdir(self, request: Request) -> bytes:
+        (mode,), name = WORD.unpack_from(request.body), new_name(request.body[WORD.size : -1])
+        return self._entry(await self._names.make_directory(self._nodes[request.node_id], name, mode, request))
+
+    async def _mknod(self, request: Request) -> bytes:
+        (mode,) = protocol.MKNOD_IN.unpack_from(request.body)
+        if not stat.S_ISREG(mode):
+            raise Refused(errno.EPERM, "The cluster has no devices, pipes or sockets.")
+        name = new_name(request.body[protocol.MKNOD_IN.size : -1])
+        return self._entry(await self._names.make_file(self._nodes[request.node_id], name, mode & 0o777, request))
+
+    async def _symlink(self, request: Request) -> bytes:
+        name, target = request.body.split(b"\0")[:2]
+        parent = self._nodes[request.node_id]
+        return self._entry(await self._names.make_file(parent, new_name(name), 0o644, request, target))
+
+    async def _readlink(self, request: Request) -> bytes:
+        return self._nodes[request.node_id].attributes.xattr[SYMLINK]
+
+    async def _link(self, request: Request) -> bytes:
+        raise Refused(errno.EPERM)  # what link(2) specifies for a file system without hard links
+
+    async def _unlink(self, request: Request) -> bytes:
+        await self._names.unlink(self._nodes[request.node_id], existing_name(request.body[:-1]))
+        return b""
+
+    async def _rmdir(self, request: Request) -> bytes:
+        await self._names.remove_directory(self._nodes[request.node_id], existing_name(request.body[:-1]))
+        return b""
+
+    async def _rename(self, request: Request) -> bytes:
+        return await self._renamed(request, NUMBER.unpack_from(request.body)[0], 0, request.body[NUMBER.size :])
+
+    async def _rename2(self, request: Request) -> bytes:
+        new_parent_id, flags = protocol.RENAME2_IN.unpack_from(request.body)
+        return await self._renamed(request, new_parent_id, flags, request.body[protocol.RENAME2_IN.size :])
+
+    async def _renamed(self, request: Request, new_parent_id: int, flags: int, names: bytes) -> bytes:
+        if flags & ~protocol.RENAME_NOREPLACE:
+            raise Refused(errno.EINVAL)
+        old, new = names.split(b"\0")[:2]
+        parent, new_parent = self._nodes[request.node_id], self._nodes[new_parent_id]
+        await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
+        return b""
+
+    def _entry(self, node: Node) -> bytes:
+        """Return the reply that hands a node to the kernel, which counts that as a lookup."""
+        tree = self._tree
+        node.lookups += 1
+        if len(self._nodes) > NODES_MAX:
+            self._lookups_over_limit += 1
+            if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
+                self.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
+        age_s = 0.0 if node.is_dirty else time.monotonic() - node.known_s
+        name_valid_s = tree.options.entry_timeout - age_s if node.attributes.is_complete else 0.0
+        return protocol.entry(node.id, tree.stat(node), name_valid_s, tree.valid_s(node))
+
+    # --- attributes -------------------------------------------------------------------------------------------------
+
+    async def _getattr(self, request: Request) -> bytes:
+        node = self._nodes[request.node_id]
+        await self._metadata.current(node)
+        return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
+
+    async def _setattr(self, request: Request) -> bytes:
+        fields, size, seconds, nanoseconds, mode, uid, gid = protocol.SETATTR_IN.unpack_from(request.body)
+        modified_ns = time.time_ns() if fields & protocol.SET_MTIME_NOW else seconds * protocol.NS + nanoseconds
+        wanted = Wanted(
+            size if fields & protocol.SET_SIZE else None,
+            mode if fields & protocol.SET_MODE else None,
+            uid if fields & protocol.SET_UID else None,
+            gid if fields & protocol.SET_GID else None,
+            modified_ns if fields & protocol.SET_MTIME and not fields & protocol.SET_SIZE else None,
+        )
+        node = self._nodes[request.node_id]
+        await self._metadata.set(node, wanted)
+        return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
+
+    async def _access(self, request: Request) -> bytes:
+        await self._metadata.check_access(self._nodes[request.node_id], *WORD.unpack_from(request.body))
+        return b""
+
+    async def _getxattr(self, request: Request) -> bytes:
+        name = request.body[WORD.size : -1]
+        if name == PID_ATTRIBUTE:
+            return _sized(str(os.getpid()).encode(), request)
+        return _sized(await self._metadata.xattr(self._nodes[request.node_id], name), request)
+
+    async def _listxattr(self, request: Request) -> bytes:
+        names = await self._metadata.xattr_names(self._nodes[request.node_id])
+        return _sized("".join(f"{name}\0" for name in names).encode(), request)
+
+    async def _setxattr(self, request: Request) -> bytes:
+        size, flags = protocol.SETXATTR_IN.unpack_from(request.body)
+        name, _, value = request.body[protocol.SETXATTR_IN.size :].partition(b"\0")
+        await self._metadata.set_xattr(self._nodes[request.node_id], name, value[:size], flags)
+        return b""
+
+    async def _removexattr(self, request: Request) -> bytes:
+        await self._metadata.set_xattr(self._nodes[request.node_id], request.body[:-1], None)
+        return b""
+
+    async def _statfs(self, request: Request) -> bytes:
+        if time.monotonic() > self._capacity[1]:
+            workers = await self._tree.fs.workers()
+            total = sum(worker.capacity_bytes for worker in workers) // _BLOCK_BYTES
+            free = max(0, total - sum(worker.used_bytes for worker in workers) // _BLOCK_BYTES)
+            # A warm cache is always full, and evicts. Programs that check for space first must not refuse to write.
+            reply = protocol.STATFS_OUT.pack(
+                total, free, total, _FILES_FREE, _FILES_FREE, _BLOCK_BYTES, paths.NAME_BYTES_MAX, _BLOCK_BYTES
+            )
+            self._capacity = reply, time.monotonic() + CAPACITY_VALID_S
+        return self._capacity[0]
+
+    # --- open files -------------------------------------------------------------------------------------------------
+
+    async def _open(self, request: Request) -> bytes:
+        (flags,) = WORD.unpack_from(request.body)
+        handle_id = await self._files.open(self._nodes[request.node_id], flags, request.pid)
+        return self._opened(handle_id, is_written=is_writing(flags))
+
+    def _opened(self, handle_id: int, *, is_written: bool) -> bytes:
+        # A node is one version of a file, so its cached pages stay right.
+        caching = protocol.DIRECT_IO if self._tree.options.direct_io else protocol.KEEP_CACHE
+        return protocol.OPEN_OUT.pack(handle_id, caching | (0 if is_written else protocol.NO_FLUSH))
+
+    async def _read(self, request: Request) -> bytes:
+        return await self._files.read(*TRANSFER_IN.unpack_from(request.body))
+
+    async def _write(self, request: Request) -> bytes:
+        handle_id, offset, size = TRANSFER_IN.unpack_from(request.body)
+        await self._files.write(handle_id, offset, memoryview(request.body)[TRANSFER_IN.size :])
+        return WORD.pack(size)
+
+    async def _flush(self, request: Request) -> bytes:
+        await self._files.flush(NUMBER.unpack_from(request.body)[0], request.pid)
+        return b""
+
+    async def _fsync(self, request: Request) -> bytes:
+        await self._files.sync(self._nodes[request.node_id])
+        return b""
+
+    async def _release(self, request: Request) -> bytes:
+        await self._files.release(*NUMBER.unpack_from(request.body))
+        return b""
+
+    # --- open directories -------------------------------------------------------------------------------------------
+
+    async def _opendir(self, request: Request) -> bytes:
+        listing_id = next(self._listing_ids)
+        self._listings[listing_id] = Listing(self._tree, self._nodes[request.node_id])
+        return protocol.OPEN_OUT.pack(listing_id, 0)
+
+    async def _releasedir(self, request: Request) -> bytes:
+        del self._listings[NUMBER.unpack_from(request.body)[0]]
+        return b""
+
+    async def _readdirplus(self, request: Request) -> bytes:
+        """Return entries with their attributes. Offsets 0 and 1 are `.` and `..`."""
+        listing_id, offset, size = TRANSFER_IN.unpack_from(request.body)
+        listing = self._listings[listing_id]
+        directory = listing.node
+        if offset == 0:
+            listing.rewind()
+        async with self._tree.gate.using(directory):
+            found = await listing.entries_from(max(0, offset - 2))
+        reply = bytearray()
+        for name, node in ((b".", directory), (b"..", directory.parent or directory))[offset:]:
+            offset += 1
+            reply += protocol.NO_ENTRY + protocol.directory_entry(name, node.inode, stat.S_IFDIR, offset)
+        for status in found:
+            offset += 1
+            name = status.name.encode()
+            if len(reply) + len(protocol.NO_ENTRY) + protocol.directory_entry_bytes(name) > size:
+                break
+            child = self._listed(listing, status)
+            known = child or directory.children.get(status.name)
+            inode = inode_number(status.file_id) if known is None else known.inode
+            reply += protocol.NO_ENTRY if child is None else self._entry(child)
+            reply += protocol.directory_entry(name, inode, kind_of(status), offset)
+        return bytes(reply)
+
+    def _listed(self, listing: Listing, status: FileInfo) -> Node | None:
+        """Return the node of a listed entry; None if the kernel should look it up when it needs it."""
+        if listing.node.changed_s > listing.asked_s or len(self._nodes) >= NODES_MAX:
+            return None
+        return self._nodes.learn(listing.node, status.name, Attributes.of(status), listing.asked_s)
+
+
+def _sized(value: bytes, request: Request) -> bytes:
+    """Return the reply to a request for extended attributes; one for 0 bytes asks for the size."""
+    (size,) = WORD.unpack_from(request.body)
+    if size and len(value) > size:
+        raise Refused(errno.ERANGE)
+    return value if size else WORD.pack(len(value))

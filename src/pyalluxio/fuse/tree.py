@@ -1,0 +1,92 @@
+"""The mounted part of the namespace: the nodes, the client that keeps them current, and how they look to the kernel."""
+
+from __future__ import annotations
+
+import errno
+import stat
+from time import monotonic
+
+from pyalluxio import path as paths
+from pyalluxio.client.connection import login_user
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.errors import NotDirectory, NotFound
+from pyalluxio.fuse import owners
+from pyalluxio.fuse.attributes import Attributes
+from pyalluxio.fuse.nodes import Node, Nodes
+from pyalluxio.fuse.options import MountOptions
+from pyalluxio.fuse.path_gate import PathGate
+from pyalluxio.fuse.protocol import TRANSFER_BYTES_MAX, Stat
+from pyalluxio.fuse.refusals import Refused, stale
+
+
+class Tree:
+    """What all operations share. Methods that call the master expect their caller to be inside the gate."""
+
+    def __init__(self, fs: AsyncFileSystem, root: FileInfo, options: MountOptions) -> None:
+        self.fs = fs
+        self.options = options
+        self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
+        self.gate = PathGate()
+        self.users = owners.users(login_user(fs.configuration), options.uid)
+        self.groups = owners.groups(options.gid)
+
+    def path_in(self, parent: Node, name: str) -> str:
+        """Return the path of a name in a directory."""
+        return paths.join(self.nodes.path(parent), name)
+
+    async def status(self, path: str) -> FileInfo | None:
+        """Return the master's status of a path; None if it does not exist."""
+        try:
+            return await self.fs.get_status(path)
+        except (NotFound, NotDirectory):
+            return None
+
+    async def look_up(self, parent: Node, name: str) -> Node | None:
+        """Return the node that a name has now, after asking the master."""
+        asked_s = monotonic()
+        status = await self.status(self.path_in(parent, name))
+        return self.nodes.learn(parent, name, status and Attributes.of(status), asked_s)
+
+    async def refresh(self, node: Node) -> None:
+        """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
+        asked_s, path = monotonic(), self.nodes.path(node)
+        status = await self.status(path)
+        if not self.nodes.update(node, status and Attributes.of(status), asked_s):
+            if node is self.nodes.root:
+                raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")
+            raise stale()
+
+    async def make_current(self, node: Node) -> None:
+        """Refresh a node's attributes if they have expired. An open file keeps those of the version that was opened."""
+        if node.is_dirty or self.valid_s(node) > 0:
+            return
+        try:
+            await self.refresh(node)
+        except Refused:
+            if not node.handles and not node.is_deleted:
+                raise
+
+    def valid_s(self, node: Node) -> float:
+        """Return how much longer a node's attributes may be used; 0 or less once they have expired."""
+        if node.is_dirty:
+            return self.options.attr_timeout
+        if not node.attributes.is_complete or node.changed_s > node.known_s:
+            return 0.0
+        return node.known_s + self.options.attr_timeout - monotonic()
+
+    def stat(self, node: Node) -> Stat:
+        """Return what stat(2) shows for a node."""
+        facts = node.attributes
+        return Stat(
+            node.inode,
+            facts.size_bytes,
+            facts.kind | (0o777 if facts.kind == stat.S_IFLNK else facts.mode),
+            0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
+            self.users.id_of(facts.owner),
+            self.groups.id_of(facts.group),
+            facts.accessed_ms * 1_000_000,
+            facts.modified_ns,
+            facts.modified_ms * 1_000_000,
+            TRANSFER_BYTES_MAX if facts.kind == stat.S_IFREG else 4096,
+        )

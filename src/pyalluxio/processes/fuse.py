@@ -1,0 +1,116 @@
+"""The process of a mounted folder: it connects, mounts, and serves until it is unmounted or gets a signal.
+
+On SIGTERM, SIGINT or SIGHUP the folder is unmounted at once, and files that are open keep working for `stop_timeout`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import logging
+import os
+import signal
+import socket
+from collections.abc import Callable
+
+import uvloop
+
+from pyalluxio import path as paths
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.conf import Configuration
+from pyalluxio.conf.addresses import master_rpc_addresses
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
+from pyalluxio.fuse import device, mount_table
+from pyalluxio.fuse.connection import Connection
+from pyalluxio.fuse.options import MountOptions
+from pyalluxio.fuse.requests import Requests
+from pyalluxio.fuse.tree import Tree
+from pyalluxio.processes.freed_memory import keep_freed_memory
+
+log = logging.getLogger(__name__)
+
+KERNEL_TIMEOUT_S = 30.0
+# For each of the last steps: requests that still run, and deleting unfinished files.
+CLOSE_TIMEOUT_S = 20.0
+
+
+def run(conf: Configuration, source: str, folder: str, options: MountOptions, mounted: Callable[[], None]) -> None:
+    """Serve `source`, a path or URI of the cluster, at a folder; call `mounted` once programs can use it."""
+    keep_freed_memory()
+    gc.freeze()
+    uvloop.run(_run(conf, source, folder, options, mounted))
+
+
+async def _run(
+    conf: Configuration, source: str, folder: str, options: MountOptions, mounted: Callable[[], None]
+) -> None:
+    tree = await _connect(conf, source, options)
+    async with tree.fs:
+        stop = asyncio.Event()
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+        requests = Requests(tree)
+        connection = Connection(device.mount(source, folder, options), requests, options.max_readahead)
+        requests.prune = connection.prune
+        own = mount_table.at(folder)
+        try:
+            async with asyncio.timeout(KERNEL_TIMEOUT_S):
+                await connection.started
+            if own is not None:
+                device.set_read_ahead(own, options.max_readahead)
+            log.info("%s is mounted at %s (pid %d)", source, folder, os.getpid())
+            mounted()
+            _notify_systemd()
+            waits = [asyncio.create_task(event.wait()) for event in (stop, connection.ended)]
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            if not connection.ended.is_set():
+                await _unmount(own, connection, options.stop_timeout)
+            await connection.close(CLOSE_TIMEOUT_S)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(requests.close(), CLOSE_TIMEOUT_S)
+            log.info("%s is unmounted", folder)
+
+
+async def _connect(conf: Configuration, source: str, options: MountOptions) -> Tree:
+    deadline = asyncio.timeout(options.connect_timeout)
+    try:
+        async with deadline, contextlib.AsyncExitStack() as on_failure:
+            fs = await on_failure.enter_async_context(await AsyncFileSystem.connect(source, configuration=conf))
+            try:
+                root = await fs.get_status(source)
+            except NotFound:
+                raise NotFound(f"{source} does not exist. Create it first: alluxio fs mkdir {source}") from None
+            if not root.is_directory:
+                raise InvalidArgument(f"{source} is a file; only a directory can be mounted.")
+            on_failure.pop_all()
+            return Tree(fs, root, options)
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+        addresses = ", ".join(master_rpc_addresses(conf, paths.authority(source)))
+        raise Unavailable(
+            f"No leading master answered at {addresses} within {options.connect_timeout:g} s. Start the cluster, "
+            "correct the address, or wait longer with -o connect_timeout=SECONDS."
+        ) from None
+
+
+async def _unmount(own: mount_table.Mount | None, connection: Connection, timeout_s: float) -> None:
+    try:
+        if own is not None and mount_table.at(own.folder) == own:  # after `umount -l`, another mount may be there
+            await asyncio.to_thread(device.unmount, own.folder, lazily=True)
+        await asyncio.wait_for(connection.ended.wait(), timeout_s)
+    except AlluxioError as error:
+        log.error("%s", error)
+    except TimeoutError:
+        log.warning("Programs still use the mount %g s after the signal to stop; they are disconnected.", timeout_s)
+
+
+def _notify_systemd() -> None:
+    if address := os.environ.get("NOTIFY_SOCKET"):
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as channel:
+                channel.sendto(b"READY=1", "\0" + address[1:] if address.startswith("@") else address)
+        except OSError as error:
+            log.warning("Cannot notify systemd at %s: %s", address, error)
