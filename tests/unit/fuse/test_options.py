@@ -1,0 +1,56 @@
+"""Mount options as people and mount(8) write them, and the kernel's table of mounts."""
+
+from __future__ import annotations
+
+import pytest
+
+from pyalluxio.errors import InvalidArgument
+from pyalluxio.fuse import mount_table
+from pyalluxio.fuse.mount_table import Mount
+from pyalluxio.fuse.options import MountOptions, parse
+
+
+@pytest.mark.parametrize(
+    ("texts", "expected"),
+    [
+        pytest.param(["defaults,_netdev,nofail,x-systemd.automount,big_writes,"], MountOptions(), id="no effect"),
+        pytest.param(["ro,noexec", "rw"], MountOptions(kernel_flags={"noexec"}), id="the last word wins"),
+        pytest.param(["attr_timeout=0.5, uid=0"], MountOptions(attr_timeout=0.5, uid=0), id="values"),
+        pytest.param(
+            ["write_type=THROUGH,alluxio.a=b=c"],
+            MountOptions(properties={"alluxio.user.file.writetype.default": "THROUGH", "alluxio.a": "b=c"}),
+            id="properties",
+        ),
+    ],
+)
+def test_options(texts: list[str], expected: MountOptions) -> None:
+    assert parse(texts) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("allow_others", "Did you mean allow_other?"),
+        ("allow_other=false", "takes no value"),
+        ("attr_timeout=nan", "takes seconds"),
+        ("entry_timeout=-1", "takes seconds"),
+        ("uid=alice", "takes a numeric id"),
+        ("staging", "absolute path"),
+    ],
+)
+def test_a_mistake_is_not_ignored(text: str, message: str) -> None:
+    with pytest.raises(InvalidArgument, match=message):
+        parse([text])
+
+
+def test_other_users_never_get_the_rights_of_the_mounts_user() -> None:
+    assert parse(["allow_other"]).kernel_checks_permissions
+
+
+def test_the_table_has_only_mounts_of_clusters() -> None:
+    table = (
+        b"22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw\n"
+        b"40 22 0:41 / /mnt/a\\040-\\040b rw,nosuid shared:2 master:3 - fuse.alluxio /my\\040data rw,user_id=0\n"
+        b"41 22 0:42 / /mnt/c rw - fuse.sshfs host: rw\n"
+    )
+    assert mount_table.parse(table) == [Mount("/my data", "/mnt/a - b", "0:41")]
