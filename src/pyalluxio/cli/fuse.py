@@ -128,11 +128,10 @@ def unmount(folder: str, force: bool, wait_s: float) -> None:
     if found is None:
         raise NotFound(f"No cluster is mounted at {folder}. `alluxio fuse list` shows the mounts.")
     state, pid = mount_table.state_of(found)
-    ticks = None if pid is None else proc.start_ticks(pid)
-    process = None if pid is None or ticks is None else proc.Identity(pid, ticks)
+    process = None if pid is None else _serving_process(pid)
     device.unmount(folder, lazily=force or state == mount_table.CRASHED, abort=force)
     if process is not None:
-        if force:
+        if force and os.geteuid() != 0:  # only root's unmount disconnects the process
             process.signal(signal.SIGTERM)
         if not process.wait(wait_s):
             raise DeadlineExceeded(
@@ -165,6 +164,16 @@ def list_mounts(as_json: bool) -> None:
         widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
         for line in lines:
             click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+
+
+def _serving_process(pid: int) -> proc.Identity | None:
+    """Return the process of a mount; None if the id means another one here, as that of a container's process does."""
+    try:
+        ticks = proc.start_ticks(pid)
+        has_device = any(os.path.realpath(link) == device.DEVICE for link in Path(f"/proc/{pid}/fd").iterdir())
+    except OSError:
+        return None
+    return proc.Identity(pid, ticks) if has_device and ticks is not None else None
 
 
 def _free_folder(named: str) -> str:
