@@ -156,6 +156,7 @@ def test_other_users_have_the_rights_of_the_modes_and_own_their_files(host: Host
         ("54321",) * 2
     }
     assert "Permission denied" in host.run(f"cd {folder}; {OTHER_USER} cat secret", code=1)
+    assert "not permitted" in host.run(f"cd {folder}; chmod +t .; {OTHER_USER} rm -f secret", code=1)
     assert "/shared" in host.run(f"alluxio alluxio-fuse stat; alluxio alluxio-fuse umount {folder}")
 
 

@@ -227,6 +227,28 @@ def test_without_staging_a_large_file_cannot_be_changed(place: Place, fs: FileSy
     assert "-o staging=FOLDER" in host.log_text()
 
 
+def test_a_reader_gets_no_old_bytes_after_a_failed_rewrite(place: Place, fs: FileSystem) -> None:
+    """It may have read new ones from the page cache."""
+    fs.write_bytes(f"{place.path}/f", b"old")
+    with (place.plain / "f").open("rb", buffering=0) as reader:
+        descriptor = os.open(place.plain / "f", os.O_WRONLY | os.O_TRUNC)
+        os.write(descriptor, LARGE)
+        for call in (lambda: os.pwrite(descriptor, b"x", 0), lambda: os.close(descriptor)):
+            with fails(errno.EOPNOTSUPP):
+                call()
+        assert (place.plain / "f").read_bytes() == b"old"
+        os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        with fails(errno.ESTALE):
+            reader.read(3)
+
+
+def test_a_preallocated_file_is_streamed(place: Place, fs: FileSystem) -> None:
+    with (place.plain / "f").open("wb", buffering=0) as file:
+        os.posix_fallocate(file.fileno(), 0, len(LARGE) + 1)
+        file.write(LARGE)
+    assert fs.read_bytes(f"{place.path}/f") == LARGE + b"\0"
+
+
 def test_gaps_and_extensions_of_a_streamed_file_are_zeros(place: Place, fs: FileSystem) -> None:
     """`cp` seeks over the holes of a sparse file, and sets the size at the end."""
     with (place.plain / "f").open("wb", buffering=0) as file:
@@ -399,3 +421,21 @@ def test_links_times_and_extended_attributes_reach_other_mounts(place: Place) ->
 def test_df_shows_the_capacity_of_the_workers(place: Place) -> None:
     found = os.statvfs(place.plain)
     assert found.f_blocks * found.f_frsize == 1 << 30
+
+
+def test_a_file_in_memory_survives_its_worker_and_a_streamed_one_fails(
+    place: Place, fs: FileSystem, cluster: Cluster, host: Host
+) -> None:
+    """The mount prefers the larger worker. The streamed file keeps its old content. Last: that worker stays listed."""
+    fs.write_bytes(f"{place.path}/large", b"old")
+    doomed = cluster.add_worker({"alluxio.worker.ramdisk.size": "2GB"})
+    policy = "alluxio.user.block.write.location.policy.class=alluxio.client.block.policy.MostAvailableFirstPolicy"
+    mount = host.mount(policy, place.path)
+    large = os.open(mount.here / "large", os.O_WRONLY | os.O_TRUNC)
+    os.write(large, LARGE)
+    with (mount.here / "small").open("wb", buffering=0) as small:
+        small.write(LARGE[:MB])
+        doomed.kill()
+    with fails(errno.EIO):
+        os.close(large)
+    assert [fs.read_bytes(f"{place.path}/{name}") for name in ("small", "large")] == [LARGE[:MB], b"old"]

@@ -1,8 +1,9 @@
-"""What the mount remembers of a file's status, and the two things that it keeps in extended attributes.
+"""What the mount remembers of a file's status, and what it keeps in extended attributes.
 
-The cluster has no symbolic links, and its clients cannot set a modification time:
+The cluster has no symbolic links and no sticky bit, and its clients cannot set a modification time:
 
     fuse.symlink   the target of a link; the file has the same content, for other clients
+    fuse.sticky    only their owners may delete the entries of this directory; the kernel enforces that
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
                    once that time has changed, which it does with the directory's entries.
 """
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
 
 SYMLINK = "fuse.symlink"
+STICKY = "fuse.sticky"
 MTIME = "fuse.mtime"
 USER_PREFIX = "user."
 _TIME_NS_MAX = 1 << 92  # its seconds fit the kernel's 64 bits
@@ -71,6 +73,20 @@ class Attributes(Struct, gc=False):
             except ValueError:
                 pass  # any client can write the attribute
         return self.modified_ms * 1_000_000
+
+    @property
+    def full_mode(self) -> int:
+        """The mode with the bits of the type, and the sticky bit."""
+        if self.kind == stat.S_IFLNK:
+            return self.kind | 0o777
+        return self.kind | self.mode | (stat.S_ISVTX if STICKY in self.xattr else 0)
+
+    def set_mode(self, mode: int) -> None:
+        """Take the bits of chmod(2) that the mount keeps."""
+        self.mode = mode & 0o777
+        self.xattr = {name: value for name, value in self.xattr.items() if name != STICKY}
+        if mode & stat.S_ISVTX and self.kind == stat.S_IFDIR:
+            self.xattr[STICKY] = b"1"
 
     def mtime_value(self, modified_ns: int) -> bytes:
         """Return the value of `MTIME` for a time."""

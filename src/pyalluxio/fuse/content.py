@@ -11,6 +11,7 @@ import tempfile
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.file_writer import AsyncFileWriter
 
 FILE_BYTES_MAX = 8 << 20  # in memory
@@ -105,14 +106,14 @@ class Streamed:
             await self._append(bytes(min(CHUNK_BYTES, offset - self.length)))
         await self._append(data)
 
-    async def complete(self, length: int) -> int:
-        """Complete the file with this length; return its id."""
+    async def complete(self, length: int) -> FileInfo:
+        """Complete the file with this length; return the status with which it was created."""
         assert self._writer is not None
         await self.write(length, b"")
         await self._sent()
         await self._writer.write(self._gathered)
         await self._writer.close()
-        return self._writer.status.file_id
+        return self._writer.status
 
     async def discard(self) -> None:
         sending, self._sending = self._sending, None

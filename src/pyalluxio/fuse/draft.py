@@ -17,6 +17,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_writer import AsyncFileWriter
 from pyalluxio.client.whole_file import write_whole
 from pyalluxio.errors import AlluxioError, NotFound
@@ -41,6 +42,7 @@ log = logging.getLogger(__name__)
 
 # The cluster has no sparse files, so every zero is stored.
 GAP_BYTES_MAX = 64 << 30
+NO_FILE_ID = -1
 _USE_STAGING = "Mount with -o staging=FOLDER to allow that."
 
 
@@ -83,6 +85,7 @@ class Draft:
 
         async def write() -> None:
             content = await self._content_for(offset, offset + len(data))
+            self._node.is_dirty = True  # also if only a part is written
             await content.write(offset, data)
             self._changed(max(self._node.attributes.size_bytes, offset + len(data)))
 
@@ -241,39 +244,42 @@ class Draft:
             return
         path, size = self._tree.nodes.path(node), node.attributes.size_bytes
         if isinstance(content, Streamed):
-            file_id = await content.complete(size)
+            begun = await content.complete(size)
             self._content = None
         else:
-            file_id = await self._upload(content, size)
+            begun = await self._upload(content, size)
         self._has_committed = True
         status = await self._tree.status(path)
-        if status is not None and status.file_id == file_id:
+        if status is not None and status.file_id == begun.file_id:
             stored = Attributes.of(status)
+            if node.attributes.group == begun.group:  # else the under storage's choice would be undone
+                node.attributes.group = stored.group
             await changes.apply(self._tree, path, stored, node.attributes)
             node.attributes, node.known_s = stored, time.monotonic()
         else:  # another client was quick to replace or delete it
             self._tree.nodes.detach(node)
         node.is_dirty = False
 
-    async def _upload(self, content: InMemory | Staged, size: int) -> int:
-        """Write the whole file, again if a worker fails; return its id."""
-        file_ids = []
+    async def _upload(self, content: InMemory | Staged, size: int) -> FileInfo:
+        """Write the whole file, again if a worker fails; return the status with which it was created."""
+        attempts = []
 
         async def fill(writer: AsyncFileWriter) -> None:
-            file_ids.append(writer.status.file_id)
+            attempts.append(writer.status)
             writer.expect(size)
             for start in range(0, size, CHUNK_BYTES):
                 count = min(CHUNK_BYTES, size - start)
                 await writer.write((await content.read(start, count)).ljust(count, b"\0"))
 
         await write_whole(self._tree.fs, await self._writer(length_bytes=size), fill, **self._wanted())
-        return file_ids[-1]
+        return attempts[-1]
 
     async def _discard(self) -> None:
         node = self._node
         if node.is_dirty:
-            self._tree.nodes.detach(node)  # the kernel has cached bytes that the cluster will never have
-            node.is_dirty = False
+            # The kernel has cached bytes that the cluster will never have: no read may add the old version's to them.
+            self._tree.nodes.detach(node)
+            node.attributes.file_id, node.is_dirty = NO_FILE_ID, False
         await self._cancel_created()
         await self._replace_content(None)
 

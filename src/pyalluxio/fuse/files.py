@@ -104,13 +104,21 @@ class Files:
         finally:
             await self._leave_draft(node, draft)
 
+    async def extend(self, handle_id: int, size_bytes: int) -> None:
+        """Make a file at least this long."""
+        node, _, draft, _ = self._handles[handle_id]
+        assert draft is not None
+        async with self._tree.gate.using(node):
+            if size_bytes > node.attributes.size_bytes:
+                await draft.truncate(size_bytes)
+
     async def flush(self, handle_id: int, pid: int) -> None:
         """Handle the close of one descriptor."""
         node, _, draft, opener_pid = self._handles[handle_id]
         if draft is None:
             return
         if node.is_dirty and not node.is_deleted:
-            is_held = await _still_write({opener_pid, pid}, node)
+            is_held = await _still_write(list(dict.fromkeys((opener_pid, pid))), node)
             if node.is_dirty and (is_held or (is_held is None and not node.attributes.size_bytes)):
                 draft.is_closed_in_doubt = not is_held
                 return
@@ -240,7 +248,7 @@ def is_writing(flags: int) -> bool:
     return bool(flags & (os.O_ACCMODE | os.O_TRUNC))
 
 
-async def _still_write(pids: set[int], node: Node) -> bool | None:
+async def _still_write(pids: list[int], node: Node) -> bool | None:
     try:
         async with asyncio.timeout(PROC_TIMEOUT_S):
             return await asyncio.to_thread(callers.still_write, pids, node.name, node.inode)

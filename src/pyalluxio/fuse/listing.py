@@ -9,6 +9,7 @@ from time import monotonic
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.refusals import stale
 from pyalluxio.fuse.tree import Tree
 
 PAGE_ENTRIES = 1000
@@ -34,12 +35,14 @@ class Listing:
         if index < self._first:
             self.rewind()
         while index >= self._first + len(self._page) and self._has_more:
-            asked_s = monotonic()
+            asked_s, path = monotonic(), self._tree.nodes.path(self.node)
             page, has_more, _ = await self._tree.fs.list_status_partial(
-                self._tree.nodes.path(self.node),
+                path,
                 batch_size=PAGE_ENTRIES,
                 start_after=self._page[-1].name if self._page else None,
             )
+            if page and page[0].path == path:  # another client has replaced it by a file
+                raise stale()
             self._first += len(self._page)
             self._page, self._has_more, self.asked_s = page, has_more and bool(page), asked_s
         return self._page[index - self._first :]

@@ -52,7 +52,7 @@ class Metadata:
 
         def edit(facts: Attributes) -> None:
             if wanted.mode is not None:
-                facts.mode = wanted.mode & 0o777
+                facts.set_mode(wanted.mode)
             if wanted.modified_ns is not None:
                 facts.xattr = {**facts.xattr, MTIME: facts.mtime_value(wanted.modified_ns)}
 

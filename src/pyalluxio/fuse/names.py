@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import errno
 import logging
 import os
@@ -81,7 +82,12 @@ class Names:
         """Create a directory."""
         async with self._tree.gate.using(parent):
             await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o777)
-            return await self._made(parent, name, caller)
+            node = await self._made(parent, name, caller)
+            if mode & stat.S_ISVTX:
+                wanted = copy.copy(node.attributes)
+                wanted.set_mode(mode)
+                await changes.apply(self._tree, self._tree.nodes.path(node), node.attributes, wanted)
+            return node
 
     async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
         """Create an empty file, or a symbolic link."""

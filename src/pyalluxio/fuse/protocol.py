@@ -51,6 +51,7 @@ class Op(IntEnum):
     CREATE = 35
     INTERRUPT = 36
     BATCH_FORGET = 42
+    FALLOCATE = 43
     READDIRPLUS = 44
     RENAME2 = 45
 
@@ -88,6 +89,7 @@ CREATE_IN = Struct("=II8x")  # flags, mode
 MKNOD_IN = Struct("=I12x")  # mode
 RENAME2_IN = Struct("=QI4x")  # new parent, flags
 TRANSFER_IN = Struct("=QQI20x")  # of READ, WRITE and READDIRPLUS: handle, offset, size
+FALLOCATE_IN = Struct("=QQQI4x")  # handle, offset, length, mode
 SETXATTR_IN = Struct("=II")  # size, flags
 OPEN_OUT = Struct("=QI4x")  # handle, flags
 STATFS_OUT = Struct("=QQQQQIII28x")  # blocks: all, free, available; files: all, free; I/O size, name length, block size

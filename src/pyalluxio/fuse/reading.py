@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 
 from pyalluxio.client.file_reader import AsyncFileReader
-from pyalluxio.errors import NotFound, OutOfRange
+from pyalluxio.errors import AlluxioError, NotFound, OutOfRange
 from pyalluxio.fuse.attributes import Attributes
 from pyalluxio.fuse.nodes import Node
 from pyalluxio.fuse.refusals import Refused, stale
@@ -39,9 +39,12 @@ class Reading:
             file_id = self._node.attributes.file_id
             try:
                 return await self._read(offset, count, is_sequential)
-            except (NotFound, OutOfRange) as error:
-                if self._node.attributes.file_id == file_id:  # else this mount has stored a new version meanwhile
+            except AlluxioError as error:
+                if self._node.attributes.file_id != file_id:
+                    continue  # this mount has stored a new version meanwhile
+                if isinstance(error, NotFound | OutOfRange):
                     raise self._replaced() from error
+                raise
 
     async def close(self) -> None:
         """Release the blocks and streams."""

@@ -220,6 +220,14 @@ class Requests:
         await self._files.write(handle_id, offset, memoryview(request.body)[TRANSFER_IN.size :])
         return WORD.pack(size)
 
+    async def _fallocate(self, request: Request) -> bytes:
+        """Set the size only. If this failed, the C library would write to every block, which starts a stream."""
+        handle_id, offset, length, mode = protocol.FALLOCATE_IN.unpack_from(request.body)
+        if mode:
+            raise Refused(errno.EOPNOTSUPP)
+        await self._files.extend(handle_id, offset + length)
+        return b""
+
     async def _flush(self, request: Request) -> bytes:
         await self._files.flush(NUMBER.unpack_from(request.body)[0], request.pid)
         return b""

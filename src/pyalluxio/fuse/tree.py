@@ -81,7 +81,7 @@ class Tree:
         return Stat(
             node.inode,
             facts.size_bytes,
-            facts.kind | (0o777 if facts.kind == stat.S_IFLNK else facts.mode),
+            facts.full_mode,
             0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
             self.users.id_of(facts.owner),
             self.groups.id_of(facts.group),
