@@ -27,8 +27,9 @@ from pyalluxio.fuse.tree import Tree
 
 log = logging.getLogger(__name__)
 
-# Beyond this number listings add no nodes, and the kernel is asked to forget the oldest ones. Each takes about 1 kB.
-NODES_MAX = 100_000
+# Beyond the first number the kernel is asked to forget the oldest nodes. If it does not, listings add none beyond the
+# second. A node takes about 1 kB.
+NODES_WANTED, LISTED_NODES_MAX = 80_000, 100_000
 PRUNED_AT_ONCE = 1000
 CAPACITY_VALID_S = 5.0
 _BLOCK_BYTES = 4096
@@ -135,7 +136,7 @@ class Requests:
         """Return the reply that hands a node to the kernel, which counts that as a lookup."""
         tree = self._tree
         node.lookups += 1
-        if len(self._nodes) > NODES_MAX:
+        if len(self._nodes) > NODES_WANTED:
             self._lookups_over_limit += 1
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
                 self.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
@@ -278,7 +279,7 @@ class Requests:
 
     def _listed(self, listing: Listing, status: FileInfo) -> Node | None:
         """Return the node of a listed entry; None if the kernel should look it up when it needs it."""
-        if listing.node.changed_s > listing.asked_s or len(self._nodes) >= NODES_MAX:
+        if listing.node.changed_s > listing.asked_s or len(self._nodes) >= LISTED_NODES_MAX:
             return None
         return self._nodes.learn(listing.node, status.name, Attributes.of(status), listing.asked_s)
 
