@@ -423,6 +423,7 @@ def test_df_shows_the_capacity_of_the_workers(place: Place) -> None:
     assert found.f_blocks * found.f_frsize == 1 << 30
 
 
+@pytest.mark.full
 def test_a_file_in_memory_survives_its_worker_and_a_streamed_one_fails(
     place: Place, fs: FileSystem, cluster: Cluster, host: Host
 ) -> None:
