@@ -15,7 +15,7 @@ from tests.e2e import mounted, quorum
 from tests.e2e.cluster import Cluster
 from tests.e2e.mounted import Host, Mounted, finish, needs, needs_fuse
 from tests.e2e.quorum import Quorum
-from tests.scale import IS_FULL
+from tests.scale import IS_FULL, rounds
 from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
@@ -134,7 +134,7 @@ def test_fsx(host: Host, size_bytes: int) -> None:
     weights = "close_open = 0.3\nfsync = 0.1\nfdatasync = 0.1\nsendfile = 1\nposix_fadvise = 1\ninvalidate = 1"
     (host.folder / "fsx.toml").write_text(f"flen = {size_bytes}\n[weights]\n{weights}\n")
     mount = host.mount(f"staging={host.folder}")
-    steps = 10_000 if size_bytes < 1 << 20 else 1000
+    steps = rounds("PYALLUXIO_FSX_STEPS", 10_000 if size_bytes < 1 << 20 else 1000)
     assert "A-OK" in host.run(f"fsx -f fsx.toml -N {steps} -S {SEED} -P . {mount.folder}/fsx", timeout_s=800)
 
 
