@@ -1,10 +1,10 @@
-"""Calls that a local file system has and the client's own interface lacks: replacing by rename, extended attributes."""
+"""Calls that a local file system has and the client's own interface lacks: replacing by rename, removing attributes."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from pyalluxio import path as paths
 from pyalluxio.client import options
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
@@ -19,7 +19,8 @@ async def replace(fs: AsyncFileSystem, source: FileInfo, target: str) -> None:
 
     Raises:   AlreadyExists: the target is a directory.
     """
-    defaults = fs._defaults_at(target)
+    paths.require_name(target)
+    defaults = fs.context.defaults_at(target)
     wanted = pb.RenamePOptions(
         persist=defaults.persist_on_rename or source.persistence_state != "NOT_PERSISTED",
         s3SyntaxOptions=pb.S3SyntaxOptions(overwrite=True),
@@ -27,23 +28,12 @@ async def replace(fs: AsyncFileSystem, source: FileInfo, target: str) -> None:
         # The master gives the file the TTL of the request.
         commonOptions=options.common(defaults, ttl_ms=source.ttl_ms, ttl_action=source.ttl_action, with_id=True),
     )
-    await fs._master.rename(source.path, fs._new_path(target), wanted)
-
-
-async def set_xattr(fs: AsyncFileSystem, path: str, values: Mapping[str, bytes], *, mode: int | None = None) -> None:
-    """Add or replace extended attributes and keep the others.
-
-    mode   is set in the same step; the caller must then be the owner, and needs no permission to write
-    """
-    wanted = options.set_attribute(fs._defaults_at(path), mode=mode)
-    wanted.xattr.update(values)
-    wanted.xattrUpdateStrategy = journal_file_pb2.UNION_REPLACE
-    await fs._master.set_attribute(fs._path(path), wanted)
+    await fs.context.master.rename(source.path, target, wanted)
 
 
 async def remove_xattr(fs: AsyncFileSystem, path: str, *names: str) -> None:
     """Remove extended attributes; names that the path does not have are ignored."""
-    wanted = options.set_attribute(fs._defaults_at(path))
+    wanted = options.set_attribute(fs.context.defaults_at(path))
     wanted.xattr.update(dict.fromkeys(names, b""))
     wanted.xattrUpdateStrategy = journal_file_pb2.DELETE_KEYS
-    await fs._master.set_attribute(fs._path(path), wanted)
+    await fs.context.master.set_attribute(path, wanted)

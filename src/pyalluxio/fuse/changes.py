@@ -22,7 +22,7 @@ async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -
     needs_mode = wanted.mode != stored.mode or (MTIME in values and not stored.mode & stat.S_IWUSR)
     try:
         if values or needs_mode:
-            await local_calls.set_xattr(fs, path, values, mode=wanted.mode if needs_mode else None)
+            await fs.set_attribute(path, xattr=values, mode=wanted.mode if needs_mode else None)
     except PermissionDenied as error:
         if needs_mode:
             raise Refused(errno.EPERM, str(error)) from error
