@@ -12,7 +12,7 @@ import logging
 import signal
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from pyalluxio.client.leader import LeaderFinder
 from pyalluxio.client.quorum import QuorumAdministration
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import journal_addresses, master_rpc_addresses, own_host, own_journal_address, split
+from pyalluxio.conf.addresses import journal_addresses, own_host, own_journal_address, split
 from pyalluxio.conf.host import process_user
 from pyalluxio.conf.validate import journal_type_problem
 from pyalluxio.errors import AlluxioError, ConfigurationError, RemovedFromQuorum
@@ -68,6 +68,7 @@ from pyalluxio.processes.installation import job_port_of
 from pyalluxio.processes.job_port import JobPort
 from pyalluxio.processes.leader_seen import LeaderSeen
 from pyalluxio.processes.listed_journals import ListedJournals
+from pyalluxio.processes.master_addresses import rpc_address_of, rpc_addresses
 from pyalluxio.processes.master_numbers import MasterNumbers
 from pyalluxio.processes.master_pages import MasterPages
 from pyalluxio.processes.master_services import Parts, handlers, job_handlers
@@ -503,31 +504,6 @@ class MasterProcess:
             configurations=master.masters.configurations(now_ms),
             unheard=master.masters.unheard(now_ms, others),
         )
-
-
-def rpc_addresses(conf: Configuration) -> dict[str, str]:
-    """Return the RPC address of each member of the quorum, by the id that the journal has for it.
-
-    The two lists may differ in order, or name several masters of one host; then the order decides.
-    """
-    journals, rpcs = journal_addresses(conf), master_rpc_addresses(conf)
-    found = {}
-    for position, journal in enumerate(journals):
-        host, port = split(journal)
-        on_host = [address for address in rpcs if split(address)[0] == host]
-        if len(on_host) == 1:
-            address = on_host[0]
-        elif len(rpcs) == len(journals):
-            address = rpcs[position]
-        else:
-            address = f"{host}:{conf.integer('alluxio.master.rpc.port')}"
-        found[f"{host}_{port}"] = address
-    return found
-
-
-def rpc_address_of(conf: Configuration, known: Mapping[str, str], peer: str) -> str:
-    """Return the RPC address of the member with this id; an unlisted member has the default port."""
-    return known.get(peer) or f"{peer.rpartition('_')[0]}:{conf.integer('alluxio.master.rpc.port')}"
 
 
 async def hand_over(node: JournalNode) -> None:
