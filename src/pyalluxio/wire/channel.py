@@ -24,6 +24,7 @@ from pyalluxio.wire import grpc_after_fork
 from pyalluxio.wire.direct.call_frames import VERSION, Offer
 from pyalluxio.wire.direct.direct_link import DirectLink, LinkLimits
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.wire.moved_server import MovedServer
 from pyalluxio.wire.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from pyalluxio.wire.status import from_rpc_error
 from pyalluxio.wire.tls import Tls, connect_async
@@ -76,6 +77,8 @@ class Channel:
         self.options = options or ChannelOptions()
         self._credentials: grpc.ChannelCredentials | None = None
         self._channel = self._open()
+        self._replaced: aio.Channel | None = None
+        self._server = MovedServer(address)
         self._stubs: dict[str, Any] = {}
         self._channel_id = ""
         self._sasl: Any = None
@@ -100,6 +103,19 @@ class Channel:
         if tls is not None and tls.channel_credentials() is not self._credentials:
             self._channel = self._open()
             self._stubs.clear()
+
+    async def _follow_server(self) -> None:
+        """Connect anew if the server may have another address by now.
+
+        The old channel is only closed with the next one: a stopping server may still be answering calls on it.
+        """
+        if self._is_closed or not self._server.can_move:
+            return
+        if await self._server.needs_new_channel(self._channel.get_state()) and not self._is_closed:
+            before, self._replaced, self._channel = self._replaced, self._channel, self._open()
+            self._stubs.clear()
+            if before is not None:
+                await before.close()
 
     @property
     def channel_id(self) -> str:
@@ -126,6 +142,8 @@ class Channel:
     async def _authenticate(self, timeout_s: float) -> None:
         from pyalluxio.wire.gen import sasl_pb2
 
+        await self._follow_server()
+        self._check_open()
         self._renew()
         channel_id = str(uuid.uuid4())
         options = self.options
@@ -203,6 +221,7 @@ class Channel:
     async def _metadata(self, authenticated: bool) -> Headers:
         of_request = (HEADER, current_id() or new_id())
         if not authenticated or self.options.authentication == "NOSASL":
+            await self._follow_server()
             self._check_open()
             self._renew()
             return (of_request, *(self.options.more_headers() if authenticated else ()))
@@ -247,6 +266,7 @@ class Channel:
         """Return the error for a failed call; another one than `known` if the reason is TLS."""
         if error.code() is not grpc.StatusCode.UNAVAILABLE:
             return known
+        self._server.failed(error.details() or "")
         from pyalluxio.wire import tls_trouble
 
         if not tls_trouble.may_be_tls(error.details() or ""):
@@ -321,6 +341,8 @@ class Channel:
             except (TimeoutError, aio.AioRpcError, asyncio.InvalidStateError):
                 self._sasl.cancel()
         self._sasl = None
+        if self._replaced is not None:
+            await self._replaced.close()
         await self._channel.close()
 
 
