@@ -19,8 +19,10 @@ from pyalluxio.processes.many_hosts import ManyHosts
 
 PLACES = {
     "bootstrap-conf": Place("pyalluxio.cli.cluster.site_file:command", "Write the properties of a new installation"),
+    "check-members": Place("pyalluxio.cli.cluster.init_unattended:check_members", "Check a new list of masters"),
     "clear-os-cache": Place("pyalluxio.cli.cluster.os_cache:command", "Clear the kernel's file cache"),
     "copy-dir": Place("pyalluxio.cli.cluster.copy_dir:copy_dir", "Copy a folder to all hosts"),
+    "first-start": Place("pyalluxio.cli.cluster.init_unattended:first_start", "Format only if the cluster is new"),
     "validate": Place("pyalluxio.cli.cluster.init_validate:validate", "Find what would keep the cluster from running"),
     "validate-host": Place("pyalluxio.cli.cluster.init_validate:validate_host", "", hidden=True),
 }
