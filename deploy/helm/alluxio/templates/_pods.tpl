@@ -1,0 +1,225 @@
+{{/* The parts that the pods of all roles share. Each template takes the chart's context and a role. */}}
+
+{{- define "alluxio.podMetadata" -}}
+{{- $ := index . 0 -}}
+{{- $role := index . 1 -}}
+{{- $own := get $.Values $role -}}
+{{- $annotations := dict -}}
+{{- if and $.Values.metrics.enabled (ne $role "proxy") -}}
+{{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString (int $own.ports.web)) "prometheus.io/path" "/metrics" -}}
+{{- $annotations = mergeOverwrite $annotations ($.Values.metrics.podAnnotations | default dict) -}}
+{{- end -}}
+{{- /* A changed configuration changes the checksum, which restarts the pods of this role. */ -}}
+{{- $checksum := dict "checksum/configuration" (include "alluxio.files" . | sha256sum) -}}
+labels:
+  {{- merge (include "alluxio.selector" . | fromYaml) ($own.podLabels | default dict) | toYaml | nindent 2 }}
+annotations:
+  {{- mergeOverwrite $annotations ($own.podAnnotations | default dict) $checksum | toYaml | nindent 2 }}
+{{- end }}
+
+{{/* Who runs a pod, and on which nodes. */}}
+{{- define "alluxio.podSettings" -}}
+{{- $ := index . 0 -}}
+{{- $own := get $.Values (index . 1) -}}
+# The variables of a service called alluxio-… would be read as properties.
+enableServiceLinks: false
+automountServiceAccountToken: false
+securityContext:
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+  {{- range $field, $id := dict "runAsUser" $.Values.user "runAsGroup" $.Values.group "fsGroup" $.Values.fsGroup }}
+  {{- if not (kindIs "invalid" $id) }}
+  {{ $field }}: {{ int64 $id }}
+  {{- end }}
+  {{- end }}
+  # Otherwise every start would visit all files of a shared under storage.
+  fsGroupChangePolicy: OnRootMismatch
+{{- with $own.serviceAccount | default $.Values.serviceAccount }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- with $.Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- $more := dict
+  "nodeSelector" (merge dict ($own.nodeSelector | default dict) ($.Values.nodeSelector | default dict))
+  "tolerations" (concat ($own.tolerations | default list) ($.Values.tolerations | default list))
+  "hostAliases" $.Values.hostAliases
+  "priorityClassName" $own.priorityClassName
+}}
+{{- range $field, $value := $more }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The network of a server's pod, and its distance to the other pods of its role. */}}
+{{- define "alluxio.placement" -}}
+{{- $ := index . 0 -}}
+{{- $own := get $.Values (index . 1) -}}
+{{- $peers := dict "matchLabels" (include "alluxio.selector" . | fromYaml) -}}
+{{- $node := dict "labelSelector" $peers "topologyKey" "kubernetes.io/hostname" -}}
+{{- $zone := dict "labelSelector" $peers "topologyKey" "topology.kubernetes.io/zone" -}}
+{{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $node) (dict "weight" 50 "podAffinityTerm" $zone)) -}}
+{{- if eq (index . 1) "worker" -}}
+{{- range $.Values.tieredstore.levels -}}
+{{- if eq .type "hostPath" }}{{ $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $node) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- $affinity := deepCopy ($own.affinity | default dict) -}}
+{{- $_ := set $affinity "podAntiAffinity" ($affinity.podAntiAffinity | default $apart) -}}
+affinity:
+  {{- toYaml $affinity | nindent 2 }}
+{{- with $own.topologySpreadConstraints }}
+topologySpreadConstraints: {{ toJson . }}
+{{- end }}
+{{- if $own.hostNetwork }}
+hostNetwork: true
+{{- end }}
+dnsPolicy: {{ $own.dnsPolicy | default (ternary "ClusterFirstWithHostNet" "ClusterFirst" (not (empty $own.hostNetwork))) }}
+{{- end }}
+
+{{- define "alluxio.image" -}}
+image: {{ printf "%s:%s" .Values.image (include "alluxio.text" (.Values.imageTag | default .Chart.AppVersion)) | quote }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+# `kubectl describe pod` then shows why a process ended.
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* Everything of a server's container but its name, command, ports and probes. */}}
+{{- define "alluxio.container" -}}
+{{- $ := index . 0 -}}
+{{- $role := index . 1 -}}
+{{- $own := get $.Values $role -}}
+{{ include "alluxio.image" $ }}
+resources: {{ toJson ($own.resources | default dict) }}
+env:
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  {{- if ne $role "proxy" }}
+  - name: ALLUXIO_{{ upper $role }}_HOSTNAME
+    value: $(POD_NAME).{{ include "alluxio.domain" . }}
+  {{- end }}
+  {{- if ne $role "master" }}
+  - name: ALLUXIO_LOCALITY_NODE
+    valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+  {{- end }}
+  {{- range $name, $value := $own.env }}
+  - name: {{ quote $name }}
+    {{- /* Kubernetes replaces $(NAME), and reads $$ as $. */}}
+    value: {{ include "alluxio.text" $value | replace "$" "$$" | toJson }}
+  {{- end }}
+{{- with concat (ternary list ($.Values.envFrom | default list) (eq $role "proxy")) ($own.envFrom | default list) }}
+envFrom: {{ toJson . }}
+{{- end }}
+volumeMounts:
+  {{- include "alluxio.clientMounts" . | nindent 2 }}
+  {{- if eq $role "proxy" }}
+  - {name: keys, mountPath: /etc/alluxio-keys, readOnly: true}
+  {{- else }}
+  {{- range $number, $mount := $.Values.mounts }}
+  - {name: mount-{{ $number }}, mountPath: {{ quote $mount.path }}}
+  {{- end }}
+  {{- end }}
+  {{- if eq $role "master" }}
+  - {name: journal, mountPath: {{ quote $.Values.journal.folder }}}
+  {{- else if eq $role "worker" }}
+  {{- range include "alluxio.directories" $ | fromJsonArray }}
+  - {name: {{ .name }}, mountPath: {{ quote .path }}}
+  {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* What any command needs: the configuration, certificates, and folders to write to. */}}
+{{- define "alluxio.clientMounts" -}}
+{{- $ := index . 0 -}}
+{{- $role := index . 1 -}}
+- {name: configuration, mountPath: /etc/alluxio, readOnly: true}
+- {name: home, mountPath: /var/lib/alluxio}
+- {name: tmp, mountPath: /tmp}
+{{- range $name, $folder := get ($.Values.secrets | default dict) $role | default dict }}
+- {name: secret-{{ sha256sum $name | trunc 8 }}, mountPath: {{ print "/secrets/" $folder | quote }}, readOnly: true}
+{{- end }}
+{{- range $name, $folder := get ($.Values.configMaps | default dict) $role | default dict }}
+- {name: config-{{ sha256sum $name | trunc 8 }}, mountPath: {{ print "/configmaps/" $folder | quote }}, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "alluxio.clientVolumes" -}}
+{{- $ := index . 0 -}}
+{{- $role := index . 1 -}}
+- name: configuration
+  secret:
+    secretName: {{ include "alluxio.name" $ }}-{{ $role }}
+    defaultMode: {{ include "alluxio.secretMode" $ }}
+    {{- /* A hook may run before the chart's objects exist. */}}
+    optional: {{ has "hook" (slice . 2) }}
+- {name: home, emptyDir: {}}
+- {name: tmp, emptyDir: {}}
+{{- range $name, $folder := get ($.Values.secrets | default dict) $role | default dict }}
+- name: secret-{{ sha256sum $name | trunc 8 }}
+  secret: {secretName: {{ quote $name }}, defaultMode: {{ include "alluxio.secretMode" $ }}}
+{{- end }}
+{{- range $name, $folder := get ($.Values.configMaps | default dict) $role | default dict }}
+- name: config-{{ sha256sum $name | trunc 8 }}
+  configMap: {name: {{ quote $name }}}
+{{- end }}
+{{- end }}
+
+{{/* The files of a Secret belong to root and to fsGroup: mode 440 with that group, else 444. */}}
+{{- define "alluxio.secretMode" -}}
+{{ ternary 292 288 (kindIs "invalid" .Values.fsGroup) }}
+{{- end }}
+
+{{- define "alluxio.sharedVolumes" -}}
+{{- range $number, $mount := .Values.mounts }}
+- name: mount-{{ $number }}
+  persistentVolumeClaim: {claimName: {{ quote $mount.name }}}
+{{- end }}
+{{- end }}
+
+{{/* Kubernetes has no certificate for mutual TLS, so then a command in the container asks the same pages. */}}
+{{- define "alluxio.probes" -}}
+{{- $ := index . 0 -}}
+{{- $own := get $.Values (index . 1) -}}
+{{- $given := include "alluxio.givenProperties" . | fromJson -}}
+{{- $hasTls := eq (lower (toString (get $given "alluxio.network.tls.enabled"))) "true" -}}
+{{- $isMutual := and $hasTls (eq (lower (toString (get $given "alluxio.network.tls.mutual.enabled"))) "true") -}}
+{{- range $probe, $question := dict "startupProbe" "live" "livenessProbe" "live" "readinessProbe" "ready" }}
+{{ $probe }}:
+  {{- if $isMutual }}
+  exec:
+    command: [python, -P, -m, pyalluxio.processes.container_health, {{ $question }}]
+  {{- else }}
+  httpGet: {path: /health/{{ $question }}, port: web, scheme: {{ ternary "HTTPS" "HTTP" $hasTls }}}
+  {{- end }}
+  {{- range $field, $number := get $own $probe | default dict }}
+  {{ $field }}: {{ int $number }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The pod of one command, with the masters' configuration; takes the context and the command's arguments. */}}
+{{- define "alluxio.commandPod" -}}
+{{- $ := index . 0 -}}
+restartPolicy: Never
+{{ include "alluxio.podSettings" (list $ "master") }}
+containers:
+  - name: command
+    args: {{ toJson (index . 1) }}
+    {{- include "alluxio.image" $ | nindent 4 }}
+    resources:
+      requests: {cpu: 100m, memory: 128Mi}
+      limits: {memory: 512Mi}
+    volumeMounts:
+      {{- include "alluxio.clientMounts" (list $ "master") | nindent 6 }}
+volumes:
+  {{- include "alluxio.clientVolumes" (list $ "master" "hook") | nindent 2 }}
+{{- end }}

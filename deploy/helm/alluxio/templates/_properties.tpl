@@ -1,0 +1,71 @@
+{{/* The configuration files of the processes. */}}
+
+{{/* The properties that follow from the chart's values, as JSON. Users cannot set these. */}}
+{{- define "alluxio.fixedProperties" -}}
+{{- $ := index . 0 -}}
+{{- $role := index . 1 -}}
+{{- $ports := (get $.Values $role).ports -}}
+{{- $fixed := dict
+  "alluxio.master.rpc.addresses" (include "alluxio.masters" (list $ "rpc"))
+  "alluxio.user.short.circuit.enabled" false
+  (printf "alluxio.%s.web.port" $role) $ports.web
+-}}
+{{- if eq $role "master" -}}
+{{- $_ := set $fixed "alluxio.master.rpc.port" $ports.rpc -}}
+{{- $_ = set $fixed "alluxio.master.embedded.journal.port" $ports.embedded -}}
+{{- $_ = set $fixed "alluxio.master.embedded.journal.addresses" (include "alluxio.masters" (list $ "embedded")) -}}
+{{- $_ = set $fixed "alluxio.master.journal.folder" $.Values.journal.folder -}}
+{{- $_ = set $fixed "alluxio.master.metastore.dir" (printf "%s/metastore" $.Values.journal.folder) -}}
+{{- else if eq $role "worker" -}}
+{{- $_ := set $fixed "alluxio.worker.rpc.port" $ports.rpc -}}
+{{- $_ = set $fixed "alluxio.worker.tieredstore.levels" (len $.Values.tieredstore.levels) -}}
+{{- range $level, $tier := $.Values.tieredstore.levels -}}
+{{- $quotas := list -}}
+{{- range include "alluxio.directories" $ | fromJsonArray -}}
+{{- if eq (int .level) $level }}{{ $quotas = append $quotas .quota }}{{ end -}}
+{{- end -}}
+{{- $prefix := printf "alluxio.worker.tieredstore.level%d." $level -}}
+{{- $_ = set $fixed (print $prefix "alias") (first (splitList "," ($tier.alias | default $tier.mediumtype))) -}}
+{{- $_ = set $fixed (print $prefix "dirs.path") $tier.path -}}
+{{- $_ = set $fixed (print $prefix "dirs.mediumtype") $tier.mediumtype -}}
+{{- $_ = set $fixed (print $prefix "dirs.quota") (join "," $quotas) -}}
+{{- if $tier.high }}{{ $_ = set $fixed (print $prefix "watermark.high.ratio") $tier.high }}{{ end -}}
+{{- if $tier.low }}{{ $_ = set $fixed (print $prefix "watermark.low.ratio") $tier.low }}{{ end -}}
+{{- end -}}
+{{- else -}}
+{{- $_ := set $fixed "alluxio.proxy.web.bind.host" "0.0.0.0" -}}
+{{- $_ = set $fixed "alluxio.proxy.s3.keys.file" "/etc/alluxio-keys/keys" -}}
+{{- end -}}
+{{ toJson $fixed }}
+{{- end }}
+
+{{/* The properties that the user gave for a role, as JSON. */}}
+{{- define "alluxio.givenProperties" -}}
+{{- $ := index . 0 -}}
+{{- $given := dict -}}
+{{- range list $.Values.properties (get $.Values (index . 1)).properties -}}
+{{- range $key, $value := . -}}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $given $key $value }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $given }}
+{{- end }}
+
+{{/* A value as text. JSON writes 1000000 where Go would write 1e+06. */}}
+{{- define "alluxio.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* The files of /etc/alluxio for a role. Values are escaped, so that none can end its line or start a comment. */}}
+{{- define "alluxio.files" -}}
+{{- $ := index . 0 -}}
+{{- $lines := "" -}}
+{{- range $properties := list (include "alluxio.givenProperties" .) (include "alluxio.fixedProperties" .) -}}
+{{- range $key, $value := fromJson $properties -}}
+{{- $text := include "alluxio.text" $value | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" | replace "#" "\\#" -}}
+{{- $lines = printf "%s%s=%s\n" $lines $key $text -}}
+{{- end -}}
+{{- end -}}
+alluxio-site.properties: {{ b64enc $lines }}
+log.properties: {{ printf "level=%s\nformat=%s\n" $.Values.logging.level $.Values.logging.format | b64enc }}
+{{- end }}

@@ -1,0 +1,37 @@
+{{/* The directories of a worker's cache. */}}
+
+{{/* Bytes of a size; takes the size and the factor of "K": 1024 in properties, 1000 in Kubernetes. "Ki" is 1024. */}}
+{{- define "alluxio.bytes" -}}
+{{- $size := index . 0 -}}
+{{- if kindIs "string" $size -}}
+{{- $text := upper (trim $size) -}}
+{{- $number := regexFind "^[0-9.]+" $text -}}
+{{- $unit := trimPrefix $number $text -}}
+{{- $factor := ternary 1024 (index . 1) (contains "I" $unit) -}}
+{{- $bytes := float64 $number -}}
+{{- range until (get (dict "K" 1 "M" 2 "G" 3 "T" 4 "P" 5) (trunc 1 $unit) | default 0) -}}
+{{- $bytes = mulf $bytes $factor -}}
+{{- end -}}
+{{ int64 $bytes }}
+{{- else -}}
+{{ int64 $size }}
+{{- end -}}
+{{- end }}
+
+{{/*
+All directories as a JSON list. A volume is a tenth larger than its quota, since files take whole pages.
+If a list is shorter than the paths, its last value applies to the rest.
+*/}}
+{{- define "alluxio.directories" -}}
+{{- $found := list -}}
+{{- range $level, $tier := .Values.tieredstore.levels -}}
+{{- $quotas := splitList "," (ternary (toString $tier.quota) (toString (int64 $tier.quota)) (kindIs "string" $tier.quota)) -}}
+{{- $media := splitList "," $tier.mediumtype -}}
+{{- range $number, $path := splitList "," $tier.path -}}
+{{- $quota := include "alluxio.bytes" (list (index $quotas (min $number (sub (len $quotas) 1))) 1024) -}}
+{{- $medium := index $media (min $number (sub (len $media) 1)) -}}
+{{- $found = append $found (dict "name" (printf "tier%d-%d" $level $number) "level" $level "tier" $tier "path" $path "medium" $medium "quota" $quota "volumeMi" (add1 (div (mul $quota 11) 10485760))) -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $found }}
+{{- end }}

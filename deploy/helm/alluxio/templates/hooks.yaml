@@ -1,0 +1,30 @@
+# Stops an upgrade that would delete masters which are still members of the quorum.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "alluxio.metadata" (list . "check-members") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 240
+  template:
+    metadata:
+      labels:
+        {{- include "alluxio.selector" (list . "check-members") | nindent 8 }}
+    spec:
+      {{- $members := print "-Dalluxio.master.embedded.journal.addresses=" (include "alluxio.masters" (list . "embedded")) }}
+      {{- include "alluxio.commandPod" (list . (list "init" "check-members" $members)) | nindent 6 }}
+---
+# `helm test` writes and reads files.
+apiVersion: v1
+kind: Pod
+metadata:
+  {{- include "alluxio.metadata" (list . "test") | nindent 2 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  {{- include "alluxio.commandPod" (list . (list "exec" "basicIOTest" "--readType" "CACHE" "--writeType" "CACHE_THROUGH")) | nindent 2 }}

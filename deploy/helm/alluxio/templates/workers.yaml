@@ -1,0 +1,89 @@
+{{- $role := list . "worker" }}
+{{- $worker := .Values.worker }}
+{{- $directories := include "alluxio.directories" . | fromJsonArray }}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "alluxio.metadata" $role | nindent 2 }}
+spec:
+  clusterIP: None
+  # Clients use a worker as soon as it has registered, and while it moves its data away.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "alluxio.selector" $role | nindent 4 }}
+  ports:
+    {{- range $name, $port := $worker.ports }}
+    - {name: {{ $name }}, port: {{ int $port }}}
+    {{- end }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "alluxio.metadata" $role | nindent 2 }}
+spec:
+  serviceName: {{ include "alluxio.name" . }}-worker
+  replicas: {{ int $worker.count }}
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {partition: 0}
+  minReadySeconds: {{ int $worker.minReadySeconds }}
+  selector:
+    matchLabels:
+      {{- include "alluxio.selector" $role | nindent 6 }}
+  template:
+    metadata:
+      {{- include "alluxio.podMetadata" $role | nindent 6 }}
+    spec:
+      {{- include "alluxio.podSettings" $role | nindent 6 }}
+      {{- include "alluxio.placement" $role | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $worker.drainSeconds 30 }}
+      containers:
+        - name: worker
+          args: [process, run, worker]
+          {{- include "alluxio.probes" $role | trim | nindent 10 }}
+          {{- include "alluxio.container" $role | nindent 10 }}
+          ports:
+            {{- range $name, $port := $worker.ports }}
+            - {name: {{ $name }}, containerPort: {{ int $port }}}
+            {{- end }}
+          {{- if $worker.drainSeconds }}
+          lifecycle:
+            # Blocks that exist only here are copied or persisted first.
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - exec alluxio process remove-worker "$ALLUXIO_WORKER_HOSTNAME" --wait {{ int $worker.drainSeconds }}s
+          {{- end }}
+      volumes:
+        {{- include "alluxio.clientVolumes" $role | nindent 8 }}
+        {{- include "alluxio.sharedVolumes" . | indent 8 }}
+        {{- $claimed := list }}
+        {{- range $directories }}
+        {{- if eq .tier.type "emptyDir" }}
+        - name: {{ .name }}
+          emptyDir: {medium: {{ ternary "Memory" "" (eq .medium "MEM") | quote }}, sizeLimit: {{ int64 .volumeMi }}Mi}
+        {{- else if eq .tier.type "hostPath" }}
+        - name: {{ .name }}
+          hostPath: {path: {{ quote .path }}, type: Directory}
+        {{- else }}
+        {{- $claimed = append $claimed . }}
+        {{- end }}
+        {{- end }}
+  {{- with $claimed }}
+  volumeClaimTemplates:
+    {{- range . }}
+    - metadata:
+        name: {{ .name }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .tier.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .tier.size | default (printf "%dMi" (int64 .volumeMi)) | quote }}
+    {{- end }}
+  {{- end }}

@@ -1,0 +1,119 @@
+# Values have the names of Alluxio 2.9's chart where that chart has them. docs/operate/kubernetes.md is the manual.
+# One value has no default: the root under storage, in `properties`.
+
+# The prefix of all names; "" uses the name of the release. It is part of the masters' addresses and cannot change.
+fullnameOverride: alluxio
+clusterDomain: cluster.local
+
+# Build the image from the project's Dockerfile, and push it to your registry.
+image: pyalluxio
+imageTag: ""  # the chart's appVersion
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []  # names
+
+# Any ids except user 0. Set all three to null where the platform assigns them, as OpenShift does.
+user: 1000
+group: 1000
+fsGroup: 1000
+
+# Properties of all processes. master, worker and proxy have their own, which take precedence.
+properties:
+  # alluxio.master.mount.table.root.ufs: s3://bucket/folder
+
+  # A file is in the under storage when its writer closes it, so no pod has the only copy.
+  alluxio.user.file.writetype.default: CACHE_THROUGH
+  # A lost pod leaves silent connections behind, since its successor has another address.
+  alluxio.user.network.streaming.keepalive.time: 30s
+  alluxio.user.network.streaming.keepalive.timeout: 10s
+
+# Existing ReadWriteMany claims for all masters and workers: [{name: CLAIM, path: /mnt/ufs}]
+mounts: []
+# Existing Secrets as variables of masters and workers, such as AWS_ACCESS_KEY_ID: [{secretRef: {name: SECRET}}]
+envFrom: []
+# Existing Secrets as files in /secrets/FOLDER: {master: {SECRET: FOLDER}, worker: {...}, proxy: {...}}
+secrets: {}
+# The same for ConfigMaps, in /configmaps/FOLDER.
+configMaps: {}
+
+# For all pods. master, worker and proxy can replace serviceAccount, and add to nodeSelector and tolerations.
+serviceAccount: ""
+nodeSelector: {}
+tolerations: []
+hostAliases: []
+
+logging:
+  level: INFO
+  format: text  # or json
+
+metrics:
+  # Adds the annotations prometheus.io/scrape, port and path to masters and workers.
+  enabled: false
+  podAnnotations: {}
+
+# Each master has one volume, for its journal and its metadata store.
+journal:
+  type: EMBEDDED
+  folder: /journal
+  volumeType: persistentVolumeClaim
+  size: 10Gi
+  storageClass: ""  # the cluster's default
+  accessModes: [ReadWriteOnce]
+  format:
+    # Raise this to allow a new, empty cluster after the volumes of all masters are gone. It never erases anything.
+    generation: 1
+
+# master, worker and proxy also take: serviceAccount, nodeSelector, tolerations, affinity, topologySpreadConstraints,
+# priorityClassName, podAnnotations, podLabels, env (a map), envFrom, hostNetwork and dnsPolicy.
+master:
+  count: 3  # 1, 3, 5 or 7
+  properties: {}
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 4Gi}
+  ports: {embedded: 19200, rpc: 19998, web: 19999}
+  # The pause between two pods of a rolling upgrade. Name servers may cache a pod's old address for 30 s.
+  minReadySeconds: 30
+  startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
+  readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+  livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+  # Start the pods with their volumes but without masters, for commands such as `journal force-quorum`.
+  maintenance: false
+
+worker:
+  count: 2
+  properties: {}
+  resources:
+    # The memory tier counts as memory of the container.
+    requests: {cpu: 500m, memory: 2Gi}
+    limits: {memory: 2Gi}
+  ports: {rpc: 29999, web: 30000}
+  # How long a stopping worker may take to move data that exists only there; 0: it stops at once.
+  drainSeconds: 300
+  minReadySeconds: 30
+  startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+  readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+  livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+
+# The cache of each worker, fastest tier first. path, quota and mediumtype may be lists with commas. Types:
+#   emptyDir               memory if mediumtype is MEM, else the node's disk; deleted with the pod
+#   persistentVolumeClaim  one claim per worker and path; takes storageClass and size
+#   hostPath               an existing folder of the node that `user` can write to; one worker per node
+tieredstore:
+  levels:
+    - {level: 0, alias: MEM, mediumtype: MEM, type: emptyDir, path: /dev/shm, quota: 1G}
+
+# The S3 endpoint.
+proxy:
+  enabled: false
+  count: 2
+  # An existing Secret whose entry `keys` has a line `ACCESS_KEY SECRET_KEY USER` for each key.
+  keysSecret: ""
+  properties: {}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 2Gi}
+  ports: {web: 39999}
+  service: {type: ClusterIP, annotations: {}}
+  startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+  readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+  livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
