@@ -1,0 +1,87 @@
+"""Runs helm and docker-compose on the files in deploy/. Neither is given a cluster or an engine to talk to."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "deploy/helm/alluxio"
+COMPOSE_FILE = ROOT / "deploy/compose/compose.yaml"
+NAMESPACE = "data"
+ROOT_UFS = "alluxio.master.mount.table.root.ufs"
+TIMEOUT_S = 60
+
+Manifest = dict[str, Any]
+
+
+class Refused(Exception):
+    """The chart does not accept the values; the text is helm's."""
+
+
+def program(name: str) -> str | None:
+    """Return the path of helm or docker-compose: from $PYALLUXIO_HELM_DIR, from fetch_helm.sh, or on the PATH."""
+    folder = os.environ.get("PYALLUXIO_HELM_DIR") or ROOT / ".peer/helm/bin"
+    return shutil.which(name, path=folder) or shutil.which(name)
+
+
+def needs(name: str) -> pytest.MarkDecorator:
+    """Return the mark that skips a test without this program. In CI the test fails instead."""
+    is_skipped = program(name) is None and not os.environ.get("CI")
+    return pytest.mark.skipif(is_skipped, reason=f"{name} is missing: run `sh tests/peer/fetch_helm.sh .peer/helm`")
+
+
+def helm(*words: str, values: Mapping[str, Any], chart: Path = CHART) -> str:
+    """Return the output of a helm command for the chart. Raises Refused."""
+    command = [program("helm") or "helm", *words, str(chart), "--namespace", NAMESPACE, "--values", "-"]
+    environ = {**os.environ, "KUBECONFIG": os.devnull}
+    done = subprocess.run(
+        command, input=json.dumps(values), env=environ, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+    )
+    if done.returncode:
+        raise Refused(done.stderr + done.stdout)
+    return done.stdout
+
+
+def render(values: Mapping[str, Any]) -> dict[str, Manifest]:
+    """Return the chart's objects, hooks included, by names such as "StatefulSet/alluxio-master"."""
+    found = [each for each in yaml.safe_load_all(helm("template", "cache", values=values)) if each]
+    objects = {f"{each['kind']}/{each['metadata']['name']}": each for each in found}
+    assert len(objects) == len(found), "two objects have the same name"
+    return objects
+
+
+def notes(values: Mapping[str, Any]) -> str:
+    """Return what `helm install` prints. Helm 3 needs a cluster for that, so a copy renders it as an object."""
+    with tempfile.TemporaryDirectory() as folder:
+        copy = shutil.copytree(CHART, Path(folder, "chart"))
+        (copy / "templates/NOTES.txt").rename(copy / "templates/_notes.txt")
+        (copy / "templates/notes.yaml").write_text('text: {{ include "alluxio/templates/_notes.txt" . | toJson }}')
+        shown = helm("template", "cache", "--show-only", "templates/notes.yaml", values=values, chart=copy)
+    return str(yaml.safe_load(shown)["text"])
+
+
+def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return values with changes, as a second values file would apply them."""
+    result = dict(base)
+    for key, value in changes.items():
+        is_nested = isinstance(value, dict) and isinstance(base.get(key), dict)
+        result[key] = merged(base[key], value) if is_nested else value
+    return result
+
+
+def compose_services() -> dict[str, Manifest]:
+    """Return the services of the Compose file as Compose itself reads them."""
+    command = [program("docker-compose") or "docker-compose", "-f", str(COMPOSE_FILE), "config", "--format", "json"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert done.returncode == 0 and not done.stderr, done.stderr
+    return dict(json.loads(done.stdout)["services"])

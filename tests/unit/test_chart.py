@@ -1,0 +1,251 @@
+"""The Helm chart, as helm renders it: valid objects, values that stay text, and refusals that name the next step."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyalluxio import __version__, conf
+from pyalluxio.conf import validate
+from pyalluxio.worker.tier_config import tier_directories
+from tests.configuration import ImaginedMachine
+from tests.peer import helm
+from tests.peer.helm import ROOT_UFS, Manifest, Refused
+
+pytestmark = [pytest.mark.gate, helm.needs("helm")]
+
+LEAST = {"properties": {ROOT_UFS: "s3://bucket/root"}}
+ODD_TEXT = 'a: b # c\\d\n"e" {{ .Release.Name }} $(POD_NAME) $$ é\r\nalluxio.master.rpc.port=1'
+EVERYTHING = {
+    "fullnameOverride": "",
+    "imageTag": 20260101,
+    "imagePullSecrets": ["registry"],
+    "user": 1_000_680_000,
+    "serviceAccount": "storage",
+    "nodeSelector": {"pool": "cache", "disk": "any"},
+    "tolerations": [{"key": "cache", "operator": "Exists"}],
+    "hostAliases": [{"ip": "10.0.0.1", "hostnames": ["namenode"]}],
+    "mounts": [{"name": "shared", "path": "/mnt/ufs"}],
+    "envFrom": [{"secretRef": {"name": "bucket-keys"}}],
+    "secrets": {"master": {"tls.master": "tls"}, "worker": {"tls.worker": "tls"}},
+    "configMaps": {"master": {"hadoop": "hdfs"}},
+    "metrics": {"enabled": True},
+    "journal": {"storageClass": "fast"},
+    "properties": {
+        ROOT_UFS: "/mnt/ufs/root",
+        "alluxio.master.mount.table.root.option.s3a.secretKey": ODD_TEXT,
+        "alluxio.user.block.size.bytes.default": 33_554_432,
+    },
+    "master": {"count": 5, "env": {"TEXT": ODD_TEXT, "NUMBER": 10_000_000}, "podAnnotations": {"note": ODD_TEXT}},
+    "worker": {"hostNetwork": True, "nodeSelector": {"disk": "ssd"}, "podLabels": {"team": "data"}},
+    "proxy": {"enabled": True, "keysSecret": "s3-keys", "priorityClassName": "high"},
+    "tieredstore": {
+        "levels": [
+            {"mediumtype": "MEM", "type": "emptyDir", "path": "/dev/shm", "quota": "0.5Gi", "high": 0.95},
+            {"mediumtype": "SSD", "type": "persistentVolumeClaim", "path": "/ssd1,/ssd2", "quota": "10G,20GB"},
+            {"mediumtype": "HDD", "type": "hostPath", "path": "/hdd", "quota": 5_000_000_000},
+        ]
+    },
+}
+
+
+@pytest.fixture(scope="module")
+def least() -> dict[str, Manifest]:
+    return helm.render(LEAST)
+
+
+@pytest.fixture(scope="module")
+def everything() -> dict[str, Manifest]:
+    return helm.render(EVERYTHING)
+
+
+def pod_specs(objects: dict[str, Manifest]) -> Iterator[Manifest]:
+    for each in objects.values():
+        if each["kind"] in ("StatefulSet", "Deployment", "Job", "Pod"):
+            yield each["spec"].get("template", each)["spec"]
+
+
+def configuration(objects: dict[str, Manifest], secret: str, folder: Path) -> conf.Configuration:
+    """Return what a process reads from the files of a Secret."""
+    for name, text in objects[f"Secret/{secret}"]["data"].items():
+        (folder / name).write_bytes(base64.b64decode(text))
+    environ = {"ALLUXIO_CONF_DIR": str(folder), "ALLUXIO_HOME": str(folder)}
+    environ["ALLUXIO_MASTER_HOSTNAME"] = "alluxio-master-0.alluxio-master.data.svc.cluster.local"
+    return conf.load(secret.rpartition("-")[2], environ=environ, machine=ImaginedMachine())
+
+
+def test_lint() -> None:
+    assert "0 chart(s) failed" in helm.helm("lint", "--strict", values=EVERYTHING)
+
+
+def test_the_objects_match_the_schemas_of_kubernetes(everything: dict[str, Manifest]) -> None:
+    """helm renders a misspelt field without complaint."""
+    schemas = pytest.importorskip("kubernetes_validate")
+    for each in everything.values():
+        assert schemas.validate(each, "1.33", strict=True)
+    misspelt = helm.merged(everything["Service/cache-master"], {"spec": {"publishNotReadyAdresses": True}})
+    with pytest.raises(schemas.ValidationError):
+        schemas.validate(misspelt, "1.33", strict=True)
+
+
+def test_pods_are_consistent_and_unprivileged(everything: dict[str, Manifest]) -> None:
+    """Namespaces with the `restricted` security standard reject other pods, and all reject a mount without a volume."""
+    claims = {"journal", "tier1-0", "tier1-1"}
+    specs = list(pod_specs(everything))
+    assert len(specs) == 5
+    for spec in specs:
+        assert spec["securityContext"]["runAsNonRoot"] and spec["securityContext"]["runAsUser"] == 1_000_680_000
+        assert spec["enableServiceLinks"] is False
+        for container in (*spec.get("initContainers", ()), *spec["containers"]):
+            assert container["image"] == "pyalluxio:20260101"
+            assert container["securityContext"] == {
+                "allowPrivilegeEscalation": False,
+                "readOnlyRootFilesystem": True,
+                "capabilities": {"drop": ["ALL"]},
+            }
+            mounted = {mount["name"] for mount in container["volumeMounts"]}
+            assert mounted - claims == {volume["name"] for volume in spec["volumes"]}
+
+
+def test_services_and_budgets_select_the_pods_of_their_role_only(everything: dict[str, Manifest]) -> None:
+    """A hook's pod among the masters would count for their budget."""
+    labels = {
+        name: each["spec"].get("template", each)["metadata"]["labels"]
+        for name, each in everything.items()
+        if each["kind"] in ("StatefulSet", "Deployment", "Job", "Pod")
+    }
+    for role, kind in (("master", "StatefulSet"), ("worker", "StatefulSet"), ("proxy", "Deployment")):
+        budget = everything[f"PodDisruptionBudget/cache-{role}"]["spec"]
+        assert budget["maxUnavailable"] == 1
+        for selector in (budget["selector"]["matchLabels"], everything[f"Service/cache-{role}"]["spec"]["selector"]):
+            assert [name for name in labels if selector.items() <= labels[name].items()] == [f"{kind}/cache-{role}"]
+
+
+def test_values_stay_text(everything: dict[str, Manifest], tmp_path: Path) -> None:
+    """A password may contain anything, and Go writes large numbers as 3.3554432e+07."""
+    master = configuration(everything, "cache-master", tmp_path)
+    assert master.text("alluxio.master.mount.table.root.option.s3a.secretKey") == ODD_TEXT
+    assert master.size_bytes("alluxio.user.block.size.bytes.default") == 32 << 20
+    assert master.integer("alluxio.master.rpc.port") == 19998
+    template = everything["StatefulSet/cache-master"]["spec"]["template"]
+    variables = {each["name"]: each.get("value") for each in template["spec"]["containers"][0]["env"]}
+    assert (variables["TEXT"], variables["NUMBER"]) == (ODD_TEXT.replace("$", "$$"), "10000000")
+    assert template["metadata"]["annotations"]["note"] == ODD_TEXT
+    assert "secretKey" not in str(everything["ConfigMap/cache-client"])
+
+
+@pytest.mark.parametrize("role", ["master", "worker"])
+def test_the_default_configuration_has_no_mistake(least: dict[str, Manifest], role: str, tmp_path: Path) -> None:
+    found = validate.problems(configuration(least, f"alluxio-{role}", tmp_path))
+    assert [str(problem) for problem in found] == []
+
+
+def test_tiers_get_volumes_that_hold_their_quota(everything: dict[str, Manifest], tmp_path: Path) -> None:
+    directories = tier_directories(configuration(everything, "cache-worker", tmp_path))
+    assert [(each.path, each.spec.tier_alias, each.spec.capacity_bytes) for each in directories] == [
+        ("/dev/shm/alluxioworker", "MEM", 512 << 20),
+        ("/ssd1/alluxioworker", "SSD", 10 << 30),
+        ("/ssd2/alluxioworker", "SSD", 20 << 30),
+        ("/hdd/alluxioworker", "HDD", 5_000_000_000),
+    ]
+    workers = everything["StatefulSet/cache-worker"]["spec"]
+    sizes = [claim["spec"]["resources"]["requests"]["storage"] for claim in workers["volumeClaimTemplates"]]
+    assert sizes == ["11265Mi", "22529Mi"]
+    pod = workers["template"]["spec"]
+    assert {"name": "tier0-0", "emptyDir": {"medium": "Memory", "sizeLimit": "564Mi"}} in pod["volumes"]
+    # Two workers cannot share a folder of the node.
+    assert list(pod["affinity"]["podAntiAffinity"]) == ["requiredDuringSchedulingIgnoredDuringExecution"]
+    assert (pod["nodeSelector"], pod["dnsPolicy"]) == ({"pool": "cache", "disk": "ssd"}, "ClusterFirstWithHostNet")
+
+
+@pytest.mark.parametrize(
+    ("changes", "restarted"),
+    [
+        pytest.param({"worker": {"count": 9}}, [], id="more workers"),
+        pytest.param({"worker": {"properties": {"alluxio.worker.serving.processes": 2}}}, ["worker"], id="of workers"),
+        pytest.param({"logging": {"level": "DEBUG"}}, ["master", "worker"], id="of all"),
+    ],
+)
+def test_a_change_restarts_the_pods_that_it_concerns(
+    least: dict[str, Manifest], changes: dict[str, Any], restarted: list[str]
+) -> None:
+    """A restart empties a memory tier, and a missing one leaves the old configuration in force."""
+    changed = helm.render(helm.merged(LEAST, changes))
+    names = {role: f"StatefulSet/alluxio-{role}" for role in ("master", "worker")}
+    differ = [
+        role for role, name in names.items() if changed[name]["spec"]["template"] != least[name]["spec"]["template"]
+    ]
+    assert differ == restarted
+
+
+def tier(**fields: object) -> dict[str, Any]:
+    level = {"mediumtype": "MEM", "type": "emptyDir", "path": "/dev/shm", "quota": "1G", **fields}
+    return {"tieredstore": {"levels": [level]}}
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"properties": {ROOT_UFS: None}}, "The root under storage is not set"),
+        ({"properties": {ROOT_UFS: "file:///data"}}, '"/data", a folder that the pods would neither share nor keep'),
+        ({"properties": {ROOT_UFS: "/mnt/ab"}, "mounts": [{"name": "a", "path": "/mnt/a"}]}, "neither share nor keep"),
+        ({"master": {"cuont": 3}}, "cuont"),
+        ({"properties": {"a=b\nc": "d"}}, "propert"),
+        ({"master": {"count": 2}}, "master.count is 2. Use 1, 3, 5 or 7"),
+        ({"user": 0}, "user is 0"),
+        ({"fullnameOverride": "My_Cache"}, '"My_Cache" cannot start a host name'),
+        ({"journal": {"volumeType": "emptyDir"}}, "would lose the namespace"),
+        ({"properties": {"alluxio.master.hostname": "h"}}, "alluxio.master.hostname is set by the chart"),
+        ({"worker": {"properties": {"alluxio.worker.ramdisk.size": "9G"}}}, "describe the cache in tieredstore.levels"),
+        ({"proxy": {"enabled": True}}, "kubectl create secret generic"),
+        (tier(quota="2G"), "limits.memory is 2Gi, but a worker needs 2765Mi"),
+        ({"worker": {"resources": {"limits": {"memory": "1.7G"}}}}, "limits.memory is 1.7G, but a worker needs 1639Mi"),
+        (tier(path="/tmp"), "/tmp in tieredstore.levels is used by another volume"),
+    ],
+    ids=lambda value: value[:40] if isinstance(value, str) else "",
+)
+def test_refusals(changes: dict[str, Any], message: str) -> None:
+    with pytest.raises(Refused, match=re.escape(message)):
+        helm.render(helm.merged(LEAST, changes))
+
+
+def test_unsupported_values_of_the_official_chart_are_listed_together() -> None:
+    """Ignored silently, they would leave users without the mount or the formatting that they asked for."""
+    official = {
+        "journal": {"type": "UFS", "format": {"runFormat": True}},
+        "jobMaster": {"ports": {"rpc": 20001}},
+        "master": {"jvmOptions": ["-Xmx8g"], "hostPID": False, "enabled": True, "replicas": 1},
+        "worker": {"jvmOptions": None, "fuseEnabled": False},
+        "fuse": {"enabled": True},
+        "logserver": {"enabled": False, "replicas": 1},
+    }
+    with pytest.raises(Refused) as refusal:
+        helm.render(helm.merged(LEAST, official))
+    named = re.findall(r"^- (\S+)", str(refusal.value), re.MULTILINE)
+    assert named == ["journal.type", "fuse.enabled", "jobMaster", "journal.format.runFormat", "master.jvmOptions"]
+
+
+def test_the_default_image_has_the_version_of_the_program(least: dict[str, Manifest]) -> None:
+    assert {spec["containers"][0]["image"] for spec in pod_specs(least)} == {f"pyalluxio:{__version__}"}
+
+
+def test_the_notes_warn_of_data_that_a_pod_could_lose() -> None:
+    def notes(changes: dict[str, Any]) -> str:
+        return helm.notes(helm.merged(LEAST, changes))
+
+    assert "Warning" not in notes({}) and "kubectl -n data logs alluxio-master-0 -c first-start" in notes({})
+    risky = notes({"master": {"count": 1}, "properties": {"alluxio.user.file.writetype.default": "ASYNC_THROUGH"}})
+    assert "with one master" in risky and "with the write type ASYNC_THROUGH" in risky
+
+
+@helm.needs("docker-compose")
+def test_the_compose_file_opens_ports_to_this_machine_only() -> None:
+    """The cluster verifies no user names, and its default S3 key is public."""
+    services = helm.compose_services()
+    assert {port["host_ip"] for each in services.values() for port in each.get("ports", ())} == {"127.0.0.1"}
+    assert all(each["read_only"] and each["hostname"] == name for name, each in services.items())
