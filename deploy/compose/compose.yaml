@@ -38,16 +38,19 @@ services:
     <<: *master
     build: ../..
     hostname: master1
+    environment: {<<: *properties, ALLUXIO_MASTER_HOSTNAME: master1}
     ports: ["127.0.0.1:19999:19999"]
     volumes: ["master1:/var/lib/alluxio", "ufs:/mnt/ufs"]
   master2:
     <<: *master
     hostname: master2
+    environment: {<<: *properties, ALLUXIO_MASTER_HOSTNAME: master2}
     ports: ["127.0.0.1:19997:19999"]
     volumes: ["master2:/var/lib/alluxio", "ufs:/mnt/ufs"]
   master3:
     <<: *master
     hostname: master3
+    environment: {<<: *properties, ALLUXIO_MASTER_HOSTNAME: master3}
     ports: ["127.0.0.1:19996:19999"]
     volumes: ["master3:/var/lib/alluxio", "ufs:/mnt/ufs"]
   worker1:
