@@ -10,21 +10,21 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.hosts.installed_chart import MARKS, VALUES, Job, node_in
+from tests.hosts.installed_chart import MARKS, PROXY, S3_KEYS, VALUES, Job, call_s3, node_in
 from tests.hosts.release import Release
 from tests.peer import helm
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate, *MARKS]
 
 # The platform assigns an id that the image does not know.
-CHANGES = {"user": None, "group": None, "fsGroup": None}
+CHANGES = {"user": None, "group": None, "fsGroup": None, **PROXY}
 
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Release]:
     """A cluster whose last master appears late: until then its name does not resolve."""
     with node_in(tmp_path_factory.mktemp("node")) as node:
-        release = Release(node, helm.merged(VALUES, CHANGES), {})
+        release = Release(node, helm.merged(VALUES, CHANGES), S3_KEYS)
         for name in release.wanted().keys() - {"alluxio-master-2"}:
             release.create(name)
         release["alluxio-master-0"].wait_for_output("Waiting for alluxio-master-2.")
@@ -69,6 +69,17 @@ def test_a_lost_worker_is_used_again_at_its_new_address(release: Release, job: J
         release.create(name).wait_until_ready()
     job.continues()
     assert max(job.durations_s()) < 15
+
+
+def test_a_lost_s3_endpoint_takes_nothing_with_it(release: Release) -> None:
+    """It has no volume; and without the keys of its Secret it would not listen on the pod's address."""
+    lost = release["alluxio-proxy-0"]
+    call_s3(lost.pod, "create_bucket", Bucket="bucket")
+    call_s3(lost.pod, "put_object", Bucket="bucket", Key="key", Body=b"content")
+    lost.kill()
+    again = release.create(lost.name)
+    again.wait_until_ready()
+    assert call_s3(again.pod, "get_object", Bucket="bucket", Key="key") == b"content"
 
 
 def test_a_rolling_upgrade_of_the_masters_hands_the_leadership_over(release: Release, job: Job) -> None:

@@ -5,14 +5,16 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from botocore.config import Config
+from botocore.session import Session
 
 from tests.hosts import image, pods
-from tests.hosts.pods import TIMEOUT_S, Container, Node
+from tests.hosts.pods import TIMEOUT_S, Container, Node, Pod
 from tests.hosts.release import Release
 from tests.peer import helm
 from tests.waiting import wait_until
@@ -25,9 +27,12 @@ VALUES: dict[str, Any] = {
         "alluxio.master.worker.connect.wait.time": "1s",
         "alluxio.user.worker.list.refresh.interval": "1s",
         "alluxio.worker.serving.processes": 1,
+        "alluxio.proxy.processes": 1,
     },
     "mounts": [{"name": "ufs", "path": "/mnt/ufs"}],
 }
+PROXY = {"proxy": {"enabled": True, "count": 1, "keysSecret": "s3-keys"}}
+S3_KEYS = {"s3-keys": {"keys": "alluxio alluxio-secret alluxio\n"}}  # also the defaults of the Compose file
 
 _WHY_NOT = None if os.environ.get("CI") else pods.why_impossible()
 MARKS = [pytest.mark.hosts, helm.needs("helm"), pytest.mark.skipif(_WHY_NOT is not None, reason=_WHY_NOT or "")]
@@ -51,6 +56,21 @@ def installed(
     release.scale()
     release.wait_until_ready()
     return release
+
+
+def call_s3(pod: Pod, operation: str, **arguments: object) -> Any:
+    """Return the result of an S3 call to a pod, without retries; for `get_object` the content."""
+    client = Session().create_client(
+        "s3",
+        endpoint_url=f"http://{pod.address}:39999",
+        region_name="us-east-1",
+        aws_access_key_id="alluxio",
+        aws_secret_access_key="alluxio-secret",
+        config=Config(retries={"total_max_attempts": 1}, proxies={}),
+    )
+    with closing(client):
+        result = pod.node.call(lambda: getattr(client, operation)(**arguments))
+        return result["Body"].read() if operation == "get_object" else result
 
 
 class Job:

@@ -170,6 +170,14 @@ class Container:
                 stdout=log,
                 stderr=log,
             )
+        wait_until(self._has_started, TIMEOUT_S, f"the start of {name}")
+
+    def _has_started(self) -> bool:
+        """Return whether the mounts are complete: giving up root is the last step."""
+        try:
+            return "\nUid:\t0\t" not in Path(f"/proc/{self.pid}/status").read_text()
+        except (OSError, ValueError):  # there is no process 1 yet, or no longer
+            return self.process.poll() is not None
 
     def _mounts(self, root: Path) -> list[list[str | Path]]:
         folders = {path: (folder, True) for path, folder in self._pod.node.image.folders.items()}

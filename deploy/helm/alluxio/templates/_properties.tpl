@@ -34,6 +34,11 @@
 {{- end -}}
 {{- else -}}
 {{- $_ := set $fixed "alluxio.proxy.web.bind.host" "0.0.0.0" -}}
+{{- $given := include "alluxio.givenProperties" . | fromJson -}}
+{{- if and (eq (lower (toString (get $given "alluxio.network.tls.enabled"))) "true") (not (hasKey $given "alluxio.proxy.web.hostname")) -}}
+{{- /* A certificate cannot name the pods of a Deployment. */ -}}
+{{- $_ = set $fixed "alluxio.proxy.web.hostname" (include "alluxio.domain" .) -}}
+{{- end -}}
 {{- $_ = set $fixed "alluxio.proxy.s3.keys.file" "/etc/alluxio-keys/keys" -}}
 {{- end -}}
 {{ toJson $fixed }}
