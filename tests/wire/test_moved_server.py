@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import threading
 
@@ -50,6 +51,12 @@ async def test_a_hanging_name_service_is_asked_once() -> None:
     assert not any([await server.needs_new_channel(FAILING) for _ in range(5)])
     answers.set()
     assert len(asked) <= 1
+
+
+async def test_a_program_that_exits_keeps_its_channel() -> None:
+    """Its last calls would end with a RuntimeError instead of their own error."""
+    await asyncio.get_running_loop().shutdown_default_executor()
+    assert not await MovedServer("w1:29999", lambda host: ["10.0.0.1"]).needs_new_channel(FAILING)
 
 
 def test_addresses_do_not_move() -> None:

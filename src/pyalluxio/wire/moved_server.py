@@ -58,7 +58,10 @@ class MovedServer:
         if state is not ChannelConnectivity.TRANSIENT_FAILURE:
             return state is ChannelConnectivity.IDLE and looked_s is not None
         if self._look_up is None:
-            self._look_up = asyncio.get_running_loop().run_in_executor(None, self._resolve, self._host)
+            try:
+                self._look_up = asyncio.get_running_loop().run_in_executor(None, self._resolve, self._host)
+            except RuntimeError:  # a client that cleans up while the program exits gets no more threads
+                return False
             await asyncio.wait([self._look_up], timeout=LOOK_UP_WAIT_S)
         if self._look_up is None or not self._look_up.done():
             return False  # a later call gets the result
