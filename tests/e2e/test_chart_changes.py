@@ -10,7 +10,7 @@ import pytest
 from moto.server import ThreadedMotoServer
 
 from tests.certificates import Authority
-from tests.hosts.installed_chart import MARKS, Job, installed, node_in
+from tests.hosts.installed_chart import MARKS, PROXY, S3_KEYS, Job, installed, node_in
 from tests.hosts.pods import NODE_ADDRESS, TIMEOUT_S, Node
 from tests.hosts.release import DOMAIN, HookFailed, Release
 from tests.peer.helm import ROOT_UFS
@@ -67,22 +67,32 @@ def test_a_worker_whose_node_fails_returns_with_its_disk(node: Node) -> None:
     assert SAMPLE in release.alluxio("fs cat /only-cached")
 
 
-def test_from_one_master_to_three_to_five_and_back(node: Node) -> None:
-    """New masters are a majority of empty volumes; and deleted ones would still count as members."""
+def test_from_one_master_to_three(node: Node) -> None:
+    """The new masters are a majority of empty volumes."""
     release = installed(node, {"master": {"count": 1}, **ONE_WORKER})
-    job = Job.start(release)
+    release.alluxio("fs mkdir -Dalluxio.user.file.writetype.default=MUST_CACHE /only-in-the-journal")
     release.upgrade({"master": {"count": 3}})
-    for name in ("alluxio-master-1", "alluxio-master-2"):
-        release[name].wait_for_output("The cluster exists already")
-    # A single master has no open journal port, so the manual says to delete its pod.
-    release.pods.pop("alluxio-master-0").delete()
-    release.scale()
+    # A single master has no open journal port, so the new ones give up until its pod is deleted, as the manual says.
+    new = [release["alluxio-master-1"], release["alluxio-master-2"]]
+    for pod in new:
+        assert pod.wait_until_ended() == 1
+        assert "The cluster exists already" in pod.output() and "no leader answered" in pod.output()
+    release["alluxio-master-0"].delete()
+    release.create("alluxio-master-0").wait_for_output("This master is ")
+    for pod in new:
+        pod.restart()
     release.wait_until_ready()
     wait_until(lambda: voters(release) == 3, TIMEOUT_S, "three voters")
+    release["alluxio-master-0"].kill()
+    assert "/only-in-the-journal" in release.alluxio("fs ls /", at="alluxio-master-1")
 
+
+def test_from_three_masters_to_five_and_back(node: Node) -> None:
+    """Deleted masters would still count as members, and the next restart would cost the majority."""
+    release = installed(node, {"properties": {"alluxio.master.worker.connect.wait.time": "5s"}})
+    job = Job.start(release)
     release.upgrade({"master": {"count": 5}})
-    release.roll("master")
-    assert voters(release) == 5
+    assert len(release.roll("master") + release.roll("worker")) == voters(release) == 5
     job.continues()
 
     with pytest.raises(HookFailed, match="leaves out 2 of the quorum's 5 members") as refusal:
@@ -170,7 +180,7 @@ def test_a_bucket_with_credentials_from_a_secret(node: Node) -> None:
 
 def test_mutual_tls(node: Node, tmp_path: Path) -> None:
     """The kubelet has no certificate; and init containers, hooks and the workers' hook each need theirs."""
-    files = Authority(tmp_path).issue("pods", f"*.alluxio-master.{DOMAIN}", f"*.alluxio-worker.{DOMAIN}")
+    files = Authority(tmp_path).issue("pods", f"*.alluxio-master.{DOMAIN}", f"*.alluxio-worker.{DOMAIN}", f"*.{DOMAIN}")
     entries = {"ca.crt": files.authority, "tls.crt": files.certificate, "tls.key": files.key}
     properties = {
         "alluxio.network.tls.enabled": True,
@@ -179,9 +189,9 @@ def test_mutual_tls(node: Node, tmp_path: Path) -> None:
         "alluxio.network.tls.certificate.path": "/secrets/tls/tls.crt",
         "alluxio.network.tls.key.path": "/secrets/tls/tls.key",
     }
-    secrets = {role: {"certificate": "tls"} for role in ("master", "worker")}
+    secrets = {role: {"certificate": "tls"} for role in ("master", "worker", "proxy")}
     given = {"certificate": {name: file.read_text() for name, file in entries.items()}}
-    release = installed(node, {"properties": properties, "secrets": secrets, **ONE_WORKER}, given)
+    release = installed(node, {"properties": properties, "secrets": secrets, **ONE_WORKER, **PROXY}, given | S3_KEYS)
     assert release["alluxio-master-0"].get("/health/live", scheme="HTTPS")[0] == 0
     assert "All members of the quorum" in release.run_hooks("pre-upgrade", release.objects)
     assert "Passed the test" in release.run_hooks("test", release.objects)

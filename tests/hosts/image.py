@@ -56,6 +56,9 @@ def of_checkout(folder: Path) -> Image:
     (etc / "group").write_text("root:x:0:\nalluxio:x:1000:\n")
     (etc / "nsswitch.conf").write_text("hosts: files dns\n")
     (etc / "alluxio").mkdir()
+    # The client for buckets does not start without authorities, even for plain HTTP.
+    (etc / "ssl/certs").mkdir(parents=True)
+    shutil.copy("/etc/ssl/certs/ca-certificates.crt", etc / "ssl/certs")
     own = (Path(sys.base_prefix), Path(sys.prefix), ROOT / "src")
     folders = {**_system(Path("/")), **{str(path): path for path in own}, "/opt/alluxio/bin": programs}
     uid, gid = declared("USER")[0].split(":")

@@ -1,8 +1,8 @@
 """Runs the rendered Helm chart on test pods, in place of Kubernetes' controllers and the kubelet.
 
 Commands, variables, volumes, users, host names, probes and hooks all come from the manifests. Differences: a container
-that ends is not restarted but fails the test, probes are asked when the test waits for them, and the test decides when
-a pod is replaced.
+that ends fails the test unless that restarts it, probes are asked when the test waits for them, and the test decides
+when a pod is replaced.
 """
 
 from __future__ import annotations
@@ -195,6 +195,10 @@ class ChartPod:
         """Return the exit code of the last container that was started."""
         self._starter.join(TIMEOUT_S)
         return list(self.pod.containers.values())[-1].process.wait(TIMEOUT_S)
+
+    def restart(self) -> None:
+        """Start the main container again after it has ended; init containers are not repeated."""
+        self.pod.start(self._main["name"], self._launch(self._main))
 
     def passes(self, probe: str) -> bool:
         how = self._main.get(probe)
