@@ -10,7 +10,7 @@ import pytest
 
 from tests.hosts import image
 from tests.hosts.image import Image
-from tests.hosts.installed_chart import JOB, MARKS, Job, installed, node_in
+from tests.hosts.installed_chart import JOB, MARKS, Job, call_s3, installed, node_in
 from tests.hosts.pods import TIMEOUT_S, Container, Launch, Node
 from tests.peer import helm
 from tests.peer.helm import Manifest
@@ -52,7 +52,7 @@ def test_the_chart_runs_on_the_image(built: tuple[Image, Path], tmp_path: Path) 
         assert "Passed the test" in release.run_hooks("test", release.objects)
         job = Job.start(release)
         leader = release.leader()
-        assert "<html" in leader.get("/")[1]
+        wait_until(lambda: "<html" in leader.get("/")[1], TIMEOUT_S, "a status page")
         release.upgrade({"logging": {"format": "json"}})
         assert len(release.roll("master") + release.roll("worker")) == 5
         assert '"level": "INFO"' in release["alluxio-worker-0"].output()
@@ -62,21 +62,22 @@ def test_the_chart_runs_on_the_image(built: tuple[Image, Path], tmp_path: Path) 
 @helm.needs("docker-compose")
 def test_the_services_of_the_compose_file(built: tuple[Image, Path], tmp_path: Path) -> None:
     """`down` and `up` give every container a new address, and must keep the files."""
-    services = {name: each for name, each in helm.compose_services().items() if name != "proxy"}
+    services = helm.compose_services()
     with node_in(tmp_path, built[0]) as node:
         running = up(node, built[1], services)
-        assert running["master1"].run("alluxio", "fs", "copyFromLocal", "/etc/passwd", "/kept").returncode == 0
+        (proxy,) = [pod for pod in node.pods if pod.name == "proxy"]
+        call_s3(proxy, "create_bucket", Bucket="bucket")
+        call_s3(proxy, "put_object", Bucket="bucket", Key="kept", Body=b"content")
         for container in running.values():
             assert container.terminate(30) == 0
         for pod in node.pods:
             pod.kill()
 
         alone = up(node, built[1], {"master1": services.pop("master1")}, waits=False)["master1"]
-        wait_until(lambda: " INFO " in alone.output(), what="the start of master1")
-        wait_until(lambda: "No leader" in alone.run(*node.image.health_check).stdout, what="the reason")
+        wait_until(lambda: "No leader" in alone.run(*node.image.health_check).stdout, TIMEOUT_S, "the reason")
         assert alone.run(*node.image.health_check).returncode == 1
         up(node, built[1], services)
-        assert "alluxio:x:1000" in alone.run("alluxio", "fs", "cat", "/kept").stdout
+        assert alone.run("alluxio", "fs", "cat", "/bucket/kept").stdout == "content"
         job = Job(node.add("job").start("job", Launch(JOB, services["worker1"]["environment"], node.image.user)))
         job.finish()
 
@@ -101,6 +102,5 @@ def up(node: Node, root: Path, services: dict[str, Manifest], *, waits: bool = T
         command = [*(service.get("entrypoint") or node.image.entrypoint), *service["command"]]
         running[name] = pod.start(name, Launch(command, service["environment"], node.image.user, volumes))
     for name, container in running.items() if waits else ():
-        wait_until(lambda each=container: " INFO " in each.output(), TIMEOUT_S, f"the start of {name}")
         wait_until(lambda each=container: not each.run(*node.image.health_check).returncode, TIMEOUT_S, name)
     return running

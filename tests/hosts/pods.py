@@ -188,7 +188,7 @@ class Container:
                 (self._pod.folder / path[1:]).mkdir(exist_ok=True)
         return [
             ["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", root],
-            ["mkdir", "-p", root / "proc", root / "dev/shm"],
+            ["mkdir", "-p", root / "proc", root / "dev/shm", f"{root}{self._pod.node.image.working_folder}"],
             ["touch", *(f"{root}{device}" for device in devices)],
             *(["mount", "--bind", device, f"{root}{device}"] for device in devices),
             ["mount", "-t", "proc", "proc", root / "proc"],
