@@ -62,7 +62,6 @@ from pyalluxio.master.rpc.node_admission import ALLOWED as WORKERS_ALLOWED
 from pyalluxio.master.rpc.node_admission import WorkerAdmission
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.state import features
-from pyalluxio.obs.standard_output import copy_log_if_wanted
 from pyalluxio.processes import proc, process_service, ready
 from pyalluxio.processes.file_handlers import with_administration_audited
 from pyalluxio.processes.installation import job_port_of
@@ -105,7 +104,6 @@ ANSWER_LOOK_S = 0.05
 
 def run(conf: Configuration) -> int:
     """Be a master until SIGTERM or SIGINT; return the exit code."""
-    copy_log_if_wanted()
     return uvloop.run(MasterProcess(conf).run())
 
 

@@ -30,7 +30,6 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, own_machine, split
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
 from pyalluxio.obs.exposition import text_of
-from pyalluxio.obs.standard_output import copy_log_if_wanted
 from pyalluxio.processes import blocks_after_logout, process_service, ready, serving_pool, worker_port
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.memory_folder import refuse_foreign
@@ -100,7 +99,6 @@ def run(conf: Configuration) -> int:
     Raises:   ConfigurationError: a directory, an address or a property cannot be used.  Unavailable: no master was
               found for very long.
     """
-    copy_log_if_wanted()
     keep_freed_memory()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_main(conf))

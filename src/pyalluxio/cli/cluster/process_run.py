@@ -18,6 +18,7 @@ from pyalluxio.conf import validate
 from pyalluxio.errors import AlluxioError
 from pyalluxio.obs import log
 from pyalluxio.obs.request_id import current_request
+from pyalluxio.obs.standard_output import copy_log_if_wanted
 from pyalluxio.processes import installation, proc, ready
 from pyalluxio.processes.local_process import make_folder
 from pyalluxio.processes.validation import folders
@@ -60,6 +61,7 @@ def serve(invocation: Invocation, role: str) -> int:
     make_folder(logs)
     settings = log.read_settings(Path(conf.text("alluxio.conf.dir")) / "log.properties")
     log.to_file(logs, role, settings, installation.secrets_of(conf))
+    copy_log_if_wanted()
     if ready.READY_FILE_VARIABLE not in os.environ:
         # Started by a service manager: `process status` and `process stop` must find it, too.
         process = installation.process_of(role, conf, invocation.overrides)
