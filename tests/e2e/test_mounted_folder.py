@@ -242,6 +242,20 @@ def test_a_reader_gets_no_old_bytes_after_a_failed_rewrite(place: Place, fs: Fil
             reader.read(3)
 
 
+def test_a_refused_change_of_a_memory_map_is_not_read_later(place: Place, fs: FileSystem) -> None:
+    fs.write_bytes(f"{place.path}/f", LARGE)
+    descriptor = os.open(place.plain / "f", os.O_RDWR)
+    mapped = mmap.mmap(descriptor, 0)
+    mapped[:7] = b"refused"
+    with fails(errno.EOPNOTSUPP):
+        mapped.flush()
+    mapped.close()
+    with fails(errno.EOPNOTSUPP):
+        os.close(descriptor)
+    with (place.plain / "f").open("rb") as file:
+        assert file.read(7) == LARGE[:7]
+
+
 def test_a_preallocated_file_is_streamed(place: Place, fs: FileSystem) -> None:
     with (place.plain / "f").open("wb", buffering=0) as file:
         os.posix_fallocate(file.fileno(), 0, len(LARGE) + 1)

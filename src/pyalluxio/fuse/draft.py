@@ -80,10 +80,11 @@ class Draft:
             count = max(0, min(count, self._node.attributes.size_bytes - offset))
             return (await content.read(offset, count)).ljust(count, b"\0")
 
-    async def write(self, offset: int, data: bytes | memoryview) -> None:
-        """Write all of `data`."""
+    async def write(self, offset: int, data: bytes | memoryview, *, is_mapped: bool = False) -> None:
+        """Write all of `data`. The kernel keeps what was written to a memory map, even if this fails."""
 
         async def write() -> None:
+            self._node.is_dirty |= is_mapped
             content = await self._content_for(offset, offset + len(data))
             self._node.is_dirty = True  # also if only a part is written
             await content.write(offset, data)

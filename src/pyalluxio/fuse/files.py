@@ -87,12 +87,12 @@ class Files:
             data = None if draft is None else await draft.read(offset, count)
             return await reading.read(offset, count) if data is None else data
 
-    async def write(self, handle_id: int, offset: int, data: memoryview) -> None:
+    async def write(self, handle_id: int, offset: int, data: memoryview, *, is_mapped: bool) -> None:
         """Write all of `data`."""
         node, _, draft, _ = self._handles[handle_id]
         assert draft is not None
         async with self._tree.gate.using(node):
-            await draft.write(offset, data)
+            await draft.write(offset, data, is_mapped=is_mapped)
 
     async def truncate(self, node: Node, size_bytes: int) -> None:
         """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""

@@ -71,6 +71,8 @@ class Feature(IntFlag):
 
 # Fields of SETATTR that are set.
 SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME, SET_MTIME_NOW = 1, 2, 4, 8, 32, 256
+# The flag of a WRITE whose bytes a program has put into the page cache through a memory map.
+WRITE_MAPPED = 1
 # Flags in the reply to an open.
 DIRECT_IO, KEEP_CACHE, NO_FLUSH = 1, 2, 32
 RENAME_NOREPLACE = 1
@@ -88,7 +90,8 @@ SETATTR_IN = Struct("=I12xQ16xq12xI4xI4xII4x")  # fields that are set, size, mti
 CREATE_IN = Struct("=II8x")  # flags, mode
 MKNOD_IN = Struct("=I12x")  # mode
 RENAME2_IN = Struct("=QI4x")  # new parent, flags
-TRANSFER_IN = Struct("=QQI20x")  # of READ, WRITE and READDIRPLUS: handle, offset, size
+TRANSFER_IN = Struct("=QQI20x")  # of READ and READDIRPLUS: handle, offset, size
+WRITE_IN = Struct("=QQII16x")  # handle, offset, size, flags
 FALLOCATE_IN = Struct("=QQQI4x")  # handle, offset, length, mode
 SETXATTR_IN = Struct("=II")  # size, flags
 OPEN_OUT = Struct("=QI4x")  # handle, flags

@@ -217,8 +217,9 @@ class Requests:
         return await self._files.read(*TRANSFER_IN.unpack_from(request.body))
 
     async def _write(self, request: Request) -> bytes:
-        handle_id, offset, size = TRANSFER_IN.unpack_from(request.body)
-        await self._files.write(handle_id, offset, memoryview(request.body)[TRANSFER_IN.size :])
+        handle_id, offset, size, flags = protocol.WRITE_IN.unpack_from(request.body)
+        data = memoryview(request.body)[protocol.WRITE_IN.size :]
+        await self._files.write(handle_id, offset, data, is_mapped=bool(flags & protocol.WRITE_MAPPED))
         return WORD.pack(size)
 
     async def _fallocate(self, request: Request) -> bytes:
