@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import errno
 import mmap
 import os
 import random
+import signal
 import stat
 import threading
 from collections.abc import Iterator
@@ -254,6 +256,22 @@ def test_a_refused_change_of_a_memory_map_is_not_read_later(place: Place, fs: Fi
         os.close(descriptor)
     with (place.plain / "f").open("rb") as file:
         assert file.read(7) == LARGE[:7]
+
+
+def test_a_memory_map_that_outlives_sigterm_is_stored(place: Place, fs: FileSystem, host: Host) -> None:
+    """No close follows the change. Python's own maps keep a descriptor, so this one is the C library's."""
+    fs.write_bytes(f"{place.path}/f", b"old")
+    mount, libc = host.mount(path=place.path), ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    size, access = ctypes.c_size_t(3), mmap.PROT_READ | mmap.PROT_WRITE
+    with (mount.here / "f").open("r+b") as file:
+        address = ctypes.c_void_p(libc.mmap(None, size, access, mmap.MAP_SHARED, file.fileno(), ctypes.c_long(0)))
+    mount.process.signal(signal.SIGTERM)
+    wait_until(lambda: mount.folder not in host.folders(), what="the unmount")
+    ctypes.memmove(address, b"new", 3)
+    assert libc.munmap(address, size) == 0
+    assert mount.process.wait(30)
+    assert fs.read_bytes(f"{place.path}/f") == b"new"
 
 
 def test_a_preallocated_file_is_streamed(place: Place, fs: FileSystem) -> None:

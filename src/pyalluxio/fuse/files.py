@@ -164,10 +164,13 @@ class Files:
         if draft is not None:
             await draft.deleted()
 
-    async def close(self) -> None:
-        """End all drafts, since the mount ends. Files that programs still have open are discarded."""
+    async def close(self, *, is_unused: bool) -> None:
+        """End all drafts, since the mount ends. Files that programs still have open are discarded.
+
+        is_unused  no program has one: the kernel drops the last RELEASE if that ends a lazily unmounted folder
+        """
         for node, draft in list(self._drafts.items()):
-            if draft.is_closed_in_doubt:
+            if is_unused or draft.is_closed_in_doubt:
                 with contextlib.suppress(AlluxioError, OSError):  # the draft logs it
                     await draft.commit()
             elif node.is_dirty and not node.is_deleted:

@@ -71,9 +71,9 @@ class Requests:
             name = errno.errorcode[errno_of(error)]
             log.warning("%s at %s by process %d: %s: %s", Op(request.op).name, path, request.pid, name, reason)
 
-    async def close(self) -> None:
-        """End the files that are still being written."""
-        await self._files.close()
+    async def close(self, *, is_unused: bool) -> None:
+        """End the files that are still being written; store them if no program uses the mount any more."""
+        await self._files.close(is_unused=is_unused)
 
     # --- names ------------------------------------------------------------------------------------------------------
 

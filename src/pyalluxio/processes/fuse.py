@@ -65,11 +65,13 @@ async def _run(
             waits = [asyncio.create_task(event.wait()) for event in (stop, connection.ended)]
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
+            is_unused = False  # an unmount by others may have been forced
             if not connection.ended.is_set():
                 await _unmount(own, connection, options.stop_timeout)
+                is_unused = connection.ended.is_set()
             await connection.close(CLOSE_TIMEOUT_S)
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(requests.close(), CLOSE_TIMEOUT_S)
+                await asyncio.wait_for(requests.close(is_unused=is_unused), CLOSE_TIMEOUT_S)
             log.info("%s is unmounted", folder)
 
 
