@@ -450,6 +450,15 @@ def test_links_times_and_extended_attributes_reach_other_mounts(place: Place) ->
     assert all(path.stat().st_mtime > 1e9 for path in (place.staged / "link", place.staged))
 
 
+def test_the_user_nobody_does_not_own_the_files_of_unknown_users(place: Place, fs: FileSystem) -> None:
+    """With `allow_other` the kernel grants access by these ids."""
+    fs.write_bytes(f"{place.path}/f", b"private", mode=0o660)
+    fs.set_attribute(f"{place.path}/f", group="no-local-group")
+    fs.set_attribute(f"{place.path}/f", owner="no-local-user")
+    seen = (place.plain / "f").stat()
+    assert (seen.st_uid, seen.st_gid) == (65535, 65535)
+
+
 def test_df_shows_the_capacity_of_the_workers(place: Place) -> None:
     found = os.statvfs(place.plain)
     assert found.f_blocks * found.f_frsize == 1 << 30

@@ -8,7 +8,8 @@ import pwd
 from collections.abc import Callable
 from functools import lru_cache
 
-UNKNOWN_ID = 65534  # nobody, nogroup
+# No account has it. Services run as nobody (65534), and would get the owner's rights with allow_other.
+UNKNOWN_ID = 65535
 NAMES_MAX = 4096
 
 
