@@ -184,12 +184,12 @@ def test_changes_of_an_open_file_are_kept(place: Place, fs: FileSystem, content:
         (place.plain / "d").rename(place.plain / "e")
         file.write(b"2")
         os.fchmod(file.fileno(), 0o400)
-        os.fchown(file.fileno(), 54321, 54322)
+        os.fchown(file.fileno(), 1, 2)  # ids with names: the under storage may have the file by now
         os.utime(file.fileno(), ns=(0, 1_234_567_890_123_456_789))
     assert fs.read_bytes(f"{place.path}/e/g") == content + b"12"
     assert [found.name for found in fs.list_status(place.path, recursive=True)] == ["e", "g"]
     seen = (place.staged / "e/g").stat()
-    assert (seen.st_mode, seen.st_uid, seen.st_gid) == (stat.S_IFREG | 0o400, 54321, 54322)
+    assert (seen.st_mode, seen.st_uid, seen.st_gid) == (stat.S_IFREG | 0o400, 1, 2)
     assert seen.st_mtime_ns == 1_234_567_890_123_456_789
 
 
