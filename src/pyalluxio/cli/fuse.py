@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -191,8 +192,10 @@ def _free_folder(named: str) -> str:
 
 def _log_folder(named: str, *, may_choose: bool) -> Path:
     """Return a folder that this user can write; often the installation belongs to another one."""
-    state = Path(os.environ.get("XDG_STATE_HOME") or Path("~/.local/state").expanduser())
-    folders = [Path(named), state / "pyalluxio"] if may_choose else [Path(named)]
+    folders = [Path(named)]
+    if may_choose:
+        with contextlib.suppress(RuntimeError):  # the user has no home
+            folders.append(Path(os.environ.get("XDG_STATE_HOME") or Path("~/.local/state").expanduser()) / "pyalluxio")
     for folder in folders:
         try:
             folder.mkdir(parents=True, exist_ok=True, mode=0o750)
