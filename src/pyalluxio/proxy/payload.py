@@ -23,7 +23,9 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.signatures import UNSIGNED, Chain
 
 BODY_BYTES_MAX = 5 << 40  # the largest object of S3
-PIECE_BYTES = 1 << 20
+# A multiple of the chunks that writers send, which they would otherwise copy once more.
+PIECE_BYTES = 2 << 20
+PARTS_HELD_MAX = 4096
 # Hashing more than this is worth a thread, which runs while the piece is written.
 INLINE_BYTES_MAX = 128 << 10
 _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
@@ -114,7 +116,7 @@ class Payload:
         raise Refusal("MaxMessageLengthExceeded", f"The body of this request may have up to {length_max} bytes.")
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        """Yield the content in pieces of about a megabyte. Raises Refusal; ClientGone."""
+        """Yield the content in pieces. Raises Refusal; ClientGone."""
         length = 0
         async for piece in self._gathered():
             length += len(piece)
@@ -135,14 +137,17 @@ class Payload:
         held: list[bytes | memoryview] = []
         size = 0
         async for data in self._exchange.body():
-            held += (data,) if self._chunks is None else self._chunks.feed(data)
-            size += len(data)
-            if size >= PIECE_BYTES:
-                yield b"".join(held)
-                held, size = [], 0
+            for part in (memoryview(data),) if self._chunks is None else self._chunks.feed(data):
+                while len(part) >= (missing := PIECE_BYTES - size):
+                    piece, held, size, part = b"".join([*held, part[:missing]]), [], 0, part[missing:]
+                    yield piece
+                held.append(part)
+                size += len(part)
+                if len(held) > PARTS_HELD_MAX:  # tiny chunks would take far more memory than their bytes
+                    held = [b"".join(held)]
         if self._chunks is not None:
             self._chunks.end()
-        if held:
+        if size:
             yield b"".join(held)
 
     def _hash(self, piece: bytes) -> None:

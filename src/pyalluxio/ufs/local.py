@@ -69,6 +69,7 @@ _MODE_BITS = 0o777
 _DEFAULT_ACL = "system.posix_acl_default"
 
 # File systems allow names of 255 bytes, some (eCryptfs) 143. The mark of a temporary name takes 31.
+WRITE_BEHIND_BYTES = 4 << 20
 _NAME_START_BYTES_MAX = 100
 
 _P = ParamSpec("_P")
@@ -205,9 +206,21 @@ class _LocalWriter(UfsWriter):
         self._temporary = temporary
         self._descriptor = descriptor
         self._root = root
+        self._length = self._handed_over = 0
 
     async def write(self, data: bytes | memoryview) -> None:
-        await in_thread(_write_all, self._descriptor, data, self._path)
+        await in_thread(self._write, self._descriptor, data)
+
+    def _write(self, descriptor: int, data: bytes | memoryview) -> None:
+        _write_all(descriptor, data, self._path)
+        self._length += len(data)
+        if self._length - self._handed_over >= WRITE_BEHIND_BYTES:
+            # Linux starts to write these pages and does not wait, so the final fsync has little left to do.
+            with contextlib.suppress(OSError):
+                os.posix_fadvise(
+                    descriptor, self._handed_over, self._length - self._handed_over, os.POSIX_FADV_DONTNEED
+                )
+            self._handed_over = self._length
 
     async def close(self, *, only_new: bool = False) -> str | None:
         descriptor, self._descriptor = self._descriptor, -1
