@@ -16,7 +16,7 @@ import click
 
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
-from pyalluxio.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
 from pyalluxio.fuse import device, mount_table, options
 from pyalluxio.fuse.options import MountOptions
 from pyalluxio.processes import background, proc
@@ -185,6 +185,8 @@ def _free_folder(named: str) -> str:
             raise FailedPrecondition(f"{found.source} is already mounted at {folder}. Unmount it first.")
         device.unmount(folder, lazily=True)
         click.echo(f"Removed the mount that a crashed process had left at {folder}.", err=True)
+    if Path(folder).is_file():
+        raise NotDirectory(f"{folder} is a file: mount on an empty folder.")
     if not Path(folder).is_dir():
         raise NotFound(f"The local folder {folder} does not exist. Create it first: mkdir -p {folder}")
     return folder
