@@ -86,7 +86,7 @@ async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
         await channel.close()
 
 
-@pytest.mark.parametrize(("length", "switches_max"), [(4096, 1000), (1 << 20, 1000)], ids=["small file", "block"])
+@pytest.mark.parametrize(("length", "switches_max"), [(4096, 70), (1 << 20, 130)], ids=["small file", "block"])
 async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, switches_max: int) -> None:
     """Those of leader and worker together; a step that moves to a thread, or to gRPC, would go unnoticed."""
     properties = {"alluxio.home": str(served.folder / "client"), **served.client}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import re
 import resource
@@ -14,6 +13,7 @@ from pathlib import Path
 
 import click
 
+from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
@@ -143,8 +143,8 @@ def unmount(folder: str, force: bool, wait_s: float) -> None:
 
 
 @click.command("list", context_settings=HELP_NAMES)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def list_mounts(as_json: bool) -> None:
+@form_options()
+def list_mounts(form: str) -> None:
     """List the folders of this host at which a cluster is mounted, with the state of their processes.
 
     \b
@@ -156,15 +156,13 @@ def list_mounts(as_json: bool) -> None:
         {"pid": pid, "mount_point": each.folder, "alluxio_path": each.source, "state": state}
         for each, state, pid in found
     ]
-    if as_json:
-        click.echo(json.dumps(rows, indent=2))
-    elif not rows:
-        click.echo("No folder is mounted.")
-    else:
+
+    def table() -> list[str]:
         lines = [list(rows[0]), *([str(value or "-") for value in row.values()] for row in rows)]
         widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-        for line in lines:
-            click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+        return ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
+
+    show(form, rows, lambda: table() if rows else ["No folder is mounted."])
 
 
 def _serving_process(pid: int) -> proc.Identity | None:

@@ -267,10 +267,10 @@ def test_the_configuration_in_force_names_its_cluster(
     monkeypatch.setattr(LocalProcess, "stop", lambda process, **_: names.append(process.name) or running)
     for target in ("local", "all"):
         rows = json.loads(alluxio("process", "status", target, "--json")[1])
-        assert [row["process"] for row in rows] == ["master1", "master2", "master3", "worker1"]
+        assert [row["process"] for row in rows] == ["master1", "master2", "master3", "worker1", "proxy"]
         names.clear()
-        assert alluxio("process", "stop", target)[:2] == (0, "Successfully killed 4 process(es)\n")
-        assert names == ["worker1", "master1", "master2", "master3"]
+        assert alluxio("process", "stop", target)[:2] == (0, "Successfully killed 5 process(es)\n")
+        assert names == ["proxy", "worker1", "master1", "master2", "master3"]
         assert "master3" in alluxio("process", "start", target)[1]
         assert alluxio("process", "restart", target)[0] == 1
     # Not another one in ./local, which the next `stop` would not mean.

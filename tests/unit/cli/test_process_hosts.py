@@ -129,7 +129,14 @@ def test_a_process_whose_work_others_do_is_skipped(alluxio: Run, hosts: FakeSsh,
     assert not hosts.calls
 
 
-@pytest.mark.parametrize("target", ["proxies", "logserver", "secondary_master"])
+def test_proxies_start_once_on_every_host(alluxio: Run, hosts: FakeSsh, tmp_path: Path) -> None:
+    """As in 2.9; a host may have a master and a worker."""
+    (tmp_path / "home/conf/workers").write_text("\n".join([*WORKERS, MASTERS[0]]))
+    assert alluxio("process", "start", "proxies")[0] == 0
+    assert sorted(called(hosts, "proxy")) == MASTERS + WORKERS
+
+
+@pytest.mark.parametrize("target", ["logserver", "secondary_master"])
 def test_a_process_that_only_alluxio_has_is_reported_in_a_sentence(alluxio: Run, target: str) -> None:
     """Scripts for 2.9 start them; "invalid choice" would look like a mistake in the script."""
     for words in (("process", "start", target), ("alluxio-stop.sh", target)):

@@ -40,6 +40,8 @@ OWN_KEYS = {
     "alluxio.network.tls.certificate.path",
     "alluxio.network.tls.key.path",
     "alluxio.network.tls.mutual.enabled",
+    "alluxio.proxy.processes",
+    "alluxio.proxy.s3.keys.file",
     "alluxio.web.admin.password.file",
     "alluxio.web.admin.session.timeout",
     "alluxio.web.admin.token",

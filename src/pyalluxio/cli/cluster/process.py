@@ -310,7 +310,7 @@ def status(invocation: Invocation, target: str, folder: Path | None, form: str) 
         else:
             roles = ("master", "worker") if target == "local" else (target,)
             processes = [installed_process(invocation, role) for role in roles]
-        if target == "local" and (proxy := running_proxy(invocation, cluster)) is not None:
+        if (cluster is not None or target == "local") and (proxy := running_proxy(invocation, cluster)) is not None:
             processes.append(proxy)
         rows = [process_status.row_of(process, invocation.configuration()) for process in processes]
     show(form, rows, lambda: with_states([process_status.table_of(rows)]))
