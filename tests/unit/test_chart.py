@@ -33,7 +33,7 @@ EVERYTHING = {
     "mounts": [{"name": "shared", "path": "/mnt/ufs"}],
     "envFrom": [{"secretRef": {"name": "bucket-keys"}}],
     "secrets": {"master": {"tls.master": "tls"}, "worker": {"tls.worker": "tls"}},
-    "configMaps": {"master": {"hadoop": "hdfs"}},
+    "configmaps": {"master": {"hadoop": "hdfs"}},
     "metrics": {"enabled": True},
     "journal": {"storageClass": "fast"},
     "properties": {
@@ -205,6 +205,7 @@ def tier(**fields: object) -> dict[str, Any]:
         ({"proxy": {"enabled": True}}, "kubectl create secret generic"),
         (tier(quota="2G"), "limits.memory is 2Gi, but a worker needs 2765Mi"),
         ({"worker": {"resources": {"limits": {"memory": "1.7G"}}}}, "limits.memory is 1.7G, but a worker needs 1639Mi"),
+        ({"master": {"extraVolumes": [{"name": "a"}]}}, "use `mounts`, `secrets` or `configmaps`"),
         (tier(path="/tmp"), "/tmp in tieredstore.levels is used by another volume"),
     ],
     ids=lambda value: value[:40] if isinstance(value, str) else "",
@@ -220,7 +221,7 @@ def test_unsupported_values_of_the_official_chart_are_listed_together() -> None:
         "journal": {"type": "UFS", "format": {"runFormat": True}},
         "jobMaster": {"ports": {"rpc": 20001}},
         "master": {"jvmOptions": ["-Xmx8g"], "hostPID": False, "enabled": True, "replicas": 1},
-        "worker": {"jvmOptions": None, "fuseEnabled": False},
+        "worker": {"jvmOptions": None, "fuseEnabled": False, "shareProcessNamespace": False, "extraVolumes": []},
         "fuse": {"enabled": True},
         "logserver": {"enabled": False, "replicas": 1},
     }

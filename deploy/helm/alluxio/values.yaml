@@ -33,7 +33,7 @@ envFrom: []
 # Existing Secrets as files in /secrets/FOLDER: {master: {SECRET: FOLDER}, worker: {...}, proxy: {...}}
 secrets: {}
 # The same for ConfigMaps, in /configmaps/FOLDER.
-configMaps: {}
+configmaps: {}
 
 # For all pods. master, worker and proxy can replace serviceAccount, and add to nodeSelector and tolerations.
 serviceAccount: ""

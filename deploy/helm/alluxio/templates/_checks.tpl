@@ -115,6 +115,12 @@ worker.resources.limits.memory is {{ . }}, but a worker needs {{ $neededMi }}Mi:
 {{- $_ := set $reasons (print $role ".jvmOptions") $java }}
 {{- $_ = set $reasons (print $role ".args") "the chart sets the command; use `properties` or `env`" }}
 {{- $_ = set $reasons (print $role ".hostPID") "no process needs to see those of the node" }}
+{{- range list "shareProcessNamespace" "extraContainers" "extraServicePorts" }}
+{{- $_ = set $reasons (print $role "." .) "a pod has one container" }}
+{{- end }}
+{{- range list "extraVolumes" "extraVolumeMounts" }}
+{{- $_ = set $reasons (print $role "." .) "use `mounts`, `secrets` or `configmaps`" }}
+{{- end }}
 {{- end }}
 {{- range $name, $reason := $reasons }}
 {{- $value := $.Values.AsMap }}

@@ -147,7 +147,7 @@ volumeMounts:
 {{- range $name, $folder := get ($.Values.secrets | default dict) $role | default dict }}
 - {name: secret-{{ sha256sum $name | trunc 8 }}, mountPath: {{ print "/secrets/" $folder | quote }}, readOnly: true}
 {{- end }}
-{{- range $name, $folder := get ($.Values.configMaps | default dict) $role | default dict }}
+{{- range $name, $folder := get ($.Values.configmaps | default dict) $role | default dict }}
 - {name: config-{{ sha256sum $name | trunc 8 }}, mountPath: {{ print "/configmaps/" $folder | quote }}, readOnly: true}
 {{- end }}
 {{- end }}
@@ -167,7 +167,7 @@ volumeMounts:
 - name: secret-{{ sha256sum $name | trunc 8 }}
   secret: {secretName: {{ quote $name }}, defaultMode: {{ include "alluxio.secretMode" $ }}}
 {{- end }}
-{{- range $name, $folder := get ($.Values.configMaps | default dict) $role | default dict }}
+{{- range $name, $folder := get ($.Values.configmaps | default dict) $role | default dict }}
 - name: config-{{ sha256sum $name | trunc 8 }}
   configMap: {name: {{ quote $name }}}
 {{- end }}
