@@ -2,7 +2,7 @@
 
 {{- define "alluxio.check" -}}
 {{- $problems := list -}}
-{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkOfficialValues" -}}
+{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkPods" "alluxio.checkOfficialValues" -}}
 {{- range splitList "\n" (include $check $) -}}
 {{- if trim . }}{{ $problems = append $problems (trim .) }}{{ end -}}
 {{- end -}}
@@ -84,6 +84,45 @@ The path {{ .path }} in tieredstore.levels is used by another volume. Choose ano
 {{- $neededMi := add $memoryMi 512 }}
 {{- if lt (int64 (include "alluxio.bytes" (list . 1000))) (mul $neededMi 1048576) }}
 worker.resources.limits.memory is {{ . }}, but a worker needs {{ $neededMi }}Mi: {{ $memoryMi }}Mi for its memory tier and 512Mi for its processes. Raise the limit, or lower the quota in tieredstore.levels.
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Kubernetes accepts a StatefulSet with most of these mistakes, and then cannot create or start its pods. */}}
+{{- define "alluxio.checkPods" -}}
+{{- if regexMatch "[:@][^/]*$" .Values.image }}
+image is {{ .Values.image }}, which includes a tag or a digest. Put that into imageTag, as TAG or TAG@sha256:DIGEST.
+{{- end }}
+{{- $claims := list }}
+{{- $paths := list "/tmp" "/etc/alluxio" "/var/lib/alluxio" }}
+{{- range append (.Values.mounts | default list) (dict "name" "" "path" .Values.journal.folder) }}
+{{- if has .name $claims }}
+The claim {{ .name }} is in `mounts` twice, so the pods would not start. Mount it once.
+{{- end }}
+{{- if has (clean .path) $paths }}
+The path {{ .path }} in `mounts` or journal.folder is used by another volume. Choose another one.
+{{- end }}
+{{- $claims = append $claims .name }}
+{{- $paths = append $paths (clean .path) }}
+{{- end }}
+{{- range $role := list "master" "worker" "proxy" }}
+{{- $own := get $.Values $role }}
+{{- $resources := $own.resources | default dict }}
+{{- $request := get ($resources.requests | default dict) "memory" }}
+{{- $limit := get ($resources.limits | default dict) "memory" }}
+{{- if and $request $limit (gt (int64 (include "alluxio.bytes" (list $request 1000))) (int64 (include "alluxio.bytes" (list $limit 1000)))) }}
+{{ $role }}.resources.requests.memory is {{ $request }}, more than the limit of {{ $limit }}. Set both.
+{{- end }}
+{{- range $probe := list "startupProbe" "livenessProbe" }}
+{{- if gt (int (get (get $own $probe | default dict) "successThreshold")) 1 }}
+{{ $role }}.{{ $probe }}.successThreshold has to be 1 in Kubernetes. Remove it.
+{{- end }}
+{{- end }}
+{{- range $kind := list "secrets" "configmaps" }}
+{{- $folders := values (get (get $.Values $kind | default dict) $role | default dict) }}
+{{- if ne (len $folders) (len (uniq $folders)) }}
+{{ $kind }}.{{ $role }} has a folder twice. Give each entry its own.
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
