@@ -188,6 +188,14 @@ def tier(**fields: object) -> dict[str, Any]:
     return {"tieredstore": {"levels": [level]}}
 
 
+def test_workers_with_a_folder_of_the_node_stay_apart_despite_own_rules() -> None:
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    own = {"worker": {"affinity": {"podAntiAffinity": {required: [{"topologyKey": "rack"}]}}}}
+    workers = helm.render({**LEAST, **own, **tier(type="hostPath")})["StatefulSet/alluxio-worker"]
+    rules = workers["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"][required]
+    assert [rule["topologyKey"] for rule in rules] == ["rack", "kubernetes.io/hostname"]
+
+
 @pytest.mark.parametrize(
     ("changes", "message"),
     [

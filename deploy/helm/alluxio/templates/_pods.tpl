@@ -64,13 +64,15 @@ imagePullSecrets:
 {{- $node := dict "labelSelector" $peers "topologyKey" "kubernetes.io/hostname" -}}
 {{- $zone := dict "labelSelector" $peers "topologyKey" "topology.kubernetes.io/zone" -}}
 {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $node) (dict "weight" 50 "podAffinityTerm" $zone)) -}}
-{{- if eq (index . 1) "worker" -}}
-{{- range $.Values.tieredstore.levels -}}
-{{- if eq .type "hostPath" }}{{ $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $node) }}{{ end -}}
-{{- end -}}
-{{- end -}}
 {{- $affinity := deepCopy ($own.affinity | default dict) -}}
-{{- $_ := set $affinity "podAntiAffinity" ($affinity.podAntiAffinity | default $apart) -}}
+{{- $given := $affinity.podAntiAffinity | default dict -}}
+{{- if eq (index . 1) "worker" -}}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+{{- range $.Values.tieredstore.levels -}}
+{{- if eq .type "hostPath" }}{{ $_ := set $given $required (append (get $given $required | default list) $node | uniq) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- $_ := set $affinity "podAntiAffinity" ($given | default $apart) -}}
 affinity:
   {{- toYaml $affinity | nindent 2 }}
 {{- with $own.topologySpreadConstraints }}
