@@ -72,6 +72,7 @@ master:
     limits: {memory: 4Gi}
   ports: {embedded: 19200, rpc: 19998, web: 19999}
   # The pause between two pods of a rolling upgrade. Name servers may cache a pod's old address for 30 s.
+  # Most versions of Kubernetes skip it for pods that start in parallel, as these do (its issue 119234).
   minReadySeconds: 30
   startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
   readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
