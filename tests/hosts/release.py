@@ -91,8 +91,9 @@ class Release:
                 self.create(name)
                 replaced.append(name)
             self.pods[name].wait_until_ready()
-            # In place of minReadySeconds, which is there to outlast the name server's cache.
-            assert owner["spec"].get("minReadySeconds", 0) >= self.node.names.delay_s
+            # In place of the probe's first delay, which is there to outlast the name server's cache.
+            probe = owner["spec"]["template"]["spec"]["containers"][0].get("readinessProbe", {})
+            assert probe.get("initialDelaySeconds", 0) >= self.node.names.delay_s
             wait_until(self.node.names.is_current, what="the new address")
         return replaced
 

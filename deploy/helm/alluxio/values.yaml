@@ -71,11 +71,10 @@ master:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 4Gi}
   ports: {embedded: 19200, rpc: 19998, web: 19999}
-  # The pause between two pods of a rolling upgrade. Name servers may cache a pod's old address for 30 s.
-  # Most versions of Kubernetes skip it for pods that start in parallel, as these do (its issue 119234).
-  minReadySeconds: 30
   startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
-  readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+  # A pod serves before it counts as ready. The delay is the pause between two pods of a rolling upgrade, since name
+  # servers may cache the old address for 30 s. Most versions of Kubernetes ignore minReadySeconds for parallel pods.
+  readinessProbe: {initialDelaySeconds: 30, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
   livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
   # Start the pods with their volumes but without masters, for commands such as `journal force-quorum`.
   maintenance: false
@@ -90,9 +89,8 @@ worker:
   ports: {rpc: 29999, web: 30000}
   # How long a stopping worker may take to move data that exists only there; 0: it stops at once.
   drainSeconds: 300
-  minReadySeconds: 30
   startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
-  readinessProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+  readinessProbe: {initialDelaySeconds: 30, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
   livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 
 # The cache of each worker, fastest tier first. path, quota and mediumtype may be lists with commas. Types:

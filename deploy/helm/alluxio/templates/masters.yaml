@@ -28,7 +28,6 @@ spec:
     type: RollingUpdate
     # With a partition, a pod that is deleted during an upgrade returns with the new version.
     rollingUpdate: {partition: 0}
-  minReadySeconds: {{ int $master.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "alluxio.selector" $role | nindent 6 }}

@@ -27,7 +27,6 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {partition: 0}
-  minReadySeconds: {{ int $worker.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "alluxio.selector" $role | nindent 6 }}

@@ -9,7 +9,7 @@ import click
 
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.errors import FailedPrecondition
+from pyalluxio.errors import ConfigurationError, FailedPrecondition
 
 if TYPE_CHECKING:
     from pyalluxio.client.quorum import QuorumView
@@ -51,7 +51,7 @@ def check_members(invocation: Invocation) -> None:
     """Fail if the running quorum has a member that the properties do not list.
 
     Run it with a new list of masters before stopping those that it leaves out: a stopped member still counts for the
-    majority. It passes if no master answers, so that it never blocks a repair.
+    majority. It passes if no master can be asked, so that it never blocks a repair.
 
     \b
     Example:
@@ -60,9 +60,13 @@ def check_members(invocation: Invocation) -> None:
     from pyalluxio.client.quorum import address_of
     from pyalluxio.conf.addresses import journal_addresses
 
-    conf = invocation.configuration()
-    listed = {address.lower() for address in journal_addresses(conf)}
-    answer = asyncio.run(_view(conf)).best
+    try:
+        conf = invocation.configuration()
+        listed = {address.lower() for address in journal_addresses(conf)}
+        answer = asyncio.run(_view(conf)).best
+    except ConfigurationError as error:
+        click.echo(f"The masters cannot be asked, so the members of the quorum were not checked. {error}")
+        return
     if answer is None:
         click.echo("No master answers, so the members of the quorum were not checked.")
         return
