@@ -123,13 +123,13 @@ def test_completing_an_upload_takes_no_commit_for_each_part(served: Cluster, fs:
     }
     with proxy.running(tmp_path, served.client, properties=properties) as endpoint:
         s3, counts = endpoint.s3(), []
-        s3.create_bucket(Bucket="bucket")
+        s3.create_bucket(Bucket="uploaded")
         for key in "abc":
-            named = upload(s3, "bucket", key, {number: bytes([number]) for number in range(1, 21)})
+            named = upload(s3, "uploaded", key, {number: bytes([number]) for number in range(1, 21)})
             before = metric(served, "alluxio_journal_commit_seconds_count")
             s3.complete_multipart_upload(**named)
             counts.append(metric(served, "alluxio_journal_commit_seconds_count") - before)
-    assert fs.read_bytes("/bucket/c") == bytes(range(1, 21))
+    assert fs.read_bytes("/uploaded/c") == bytes(range(1, 21))
     assert min(counts) == 4
 
 

@@ -245,6 +245,9 @@ fsadmin pathConf list
 fsadmin pathConf show /shown
 fsadmin report
 fsadmin statelock
+alluxio-fuse stat
+fuse list
+fuse stat
 info cache
 info doctor
 info master
