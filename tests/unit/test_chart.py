@@ -85,7 +85,8 @@ def test_lint() -> None:
 
 def test_the_objects_match_the_schemas_of_kubernetes(everything: dict[str, Manifest]) -> None:
     """helm renders a misspelt field without complaint."""
-    schemas = pytest.importorskip("kubernetes_validate")
+    import kubernetes_validate as schemas  # slow to import
+
     for each in everything.values():
         assert schemas.validate(each, "1.33", strict=True)
     misspelt = helm.merged(everything["Service/cache-master"], {"spec": {"publishNotReadyAdresses": True}})
