@@ -470,7 +470,7 @@ def test_presigned_urls(endpoint: Proxy, bucket: str, version: str) -> None:
 
 
 def test_keys_change_without_a_restart(servers: Cluster, tmp_path: Path) -> None:
-    """A leaked key must be revocable at once, and a typo must not lock everybody out."""
+    """A leaked key must be revocable at once, and a typo must not lock all users out."""
     with proxy.running(tmp_path, servers.client) as endpoint:
         endpoint.keys_file.write_text("ROOTKEY only-two-words\n")
         wait_until(lambda: endpoint.call("GET", "/").status and "line 1" in endpoint.process.log_text(), 10, "the log")

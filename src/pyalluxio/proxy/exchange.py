@@ -90,7 +90,7 @@ class Exchange:
         try:
             async for piece in pieces:
                 await self.send(piece)
-                await asyncio.sleep(0)  # a fast client must not keep the event loop from the others
+                await asyncio.sleep(0)  # a fast client must not delay other requests
                 if gone.done():
                     raise ClientGone("The connection was closed before the end of the response.")
         finally:
