@@ -11,6 +11,7 @@ import signal
 import time
 import urllib.request
 from collections.abc import Awaitable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -18,13 +19,13 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import AsyncFileSystem
-from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.client import AsyncFileSystem, file_writer
+from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 from tests.e2e.workload import INTERRUPTED
 from tests.scale import rounds
-from tests.waiting import until, until_answered
+from tests.waiting import until, until_answered, wait_until
 
 pytestmark = pytest.mark.e2e
 
@@ -225,3 +226,22 @@ def worker_info(running: Cluster) -> dict[str, Any]:
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/worker/info", timeout=60) as answer:
         found: dict[str, Any] = json.load(answer)
         return found
+
+
+def test_a_written_through_file_waits_while_workers_restart_in_turn(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    """One worker is not reachable yet when the next one stops; nothing was sent so far, so the job need not fail."""
+    with cluster.running(tmp_path, workers=2) as servers, servers.file_system() as fs, ThreadPoolExecutor(1) as pool:
+        for worker in servers.workers:
+            worker.kill()
+        monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.0,))
+        with pytest.raises(Unavailable, match="Cannot write /f"):
+            fs.write_bytes("/f", b"x", write_type="CACHE_THROUGH")
+        caplog.clear()
+        monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.5,) * 200)
+        writing = pool.submit(fs.write_bytes, "/f", b"x", write_type="CACHE_THROUGH")
+        wait_until(lambda: "may be restarting" in caplog.text or writing.done(), 60, "the failure of both workers")
+        servers.worker.start()
+        writing.result(120)
+        assert (servers.ufs / "f").read_bytes() == b"x"

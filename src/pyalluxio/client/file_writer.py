@@ -39,6 +39,7 @@ from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.file_info import BlockInfo, WorkerAddress
 from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
+from pyalluxio.client.retry import RESTARTING
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unavailable, Unimplemented, from_status
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
@@ -46,6 +47,8 @@ from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 log = logging.getLogger(__name__)
 
 BLOCKS_OPEN_MAX = 64
+# If several workers have failed and none is left, they may be restarting one after the other.
+RESTART_PAUSES_S: Sequence[float] = (1.0, 2.0, 3.0)
 POLL_S_MIN, POLL_S_MAX = 0.02, 0.5
 _ANOTHER_WORKER = frozenset(
     {Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED, Status.UNAUTHENTICATED}
@@ -450,12 +453,19 @@ class AsyncFileWriter:
     async def open_ufs(self) -> None:
         """Open the file of the under storage, through one worker for the whole file."""
         last: AlluxioError | None = None
+        avoided, pauses_s = frozenset(self._failed), iter(RESTART_PAUSES_S)
         while self._ufs is None:
             workers = await self._context.workers(fresh=last is not None)
             try:
                 address = worker_for_block(workers, 0, self._settings.locality, self._policy, self._failed)
             except AlluxioError as error:
-                raise self._with_path(last) if last is not None else error from error
+                may_help = last is not None and last.status in RESTARTING and len(self._failed) > 1
+                if not may_help or (pause_s := next(pauses_s, None)) is None:
+                    raise self._with_path(last) if last is not None else error from error
+                log.warning("%s waits for the workers, which may be restarting: %s", self.status.path, last)
+                await asyncio.sleep(pause_s)
+                self._failed &= avoided
+                continue
             status = self._file.created
             command = ufs_file_command(
                 ufs_path=status.ufs_path,

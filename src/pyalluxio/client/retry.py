@@ -22,6 +22,8 @@ from pyalluxio.client.leader import NoLeader
 from pyalluxio.errors import AlluxioError, Status, TlsRefused
 
 RETRYABLE = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.UNAUTHENTICATED, Status.UNIMPLEMENTED})
+# Errors of a worker that stops or has restarted; it may have forgotten the channel's user.
+RESTARTING = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.UNAUTHENTICATED})
 
 # Waiting does not help against a wrong user or an unknown method; the repeated answer is final.
 ATTEMPTS_MAX = {Status.UNAUTHENTICATED: 2, Status.UNIMPLEMENTED: 3}

@@ -11,7 +11,8 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.errors import AlluxioError, NotFound, Status
+from pyalluxio.client.retry import RESTARTING
+from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -24,8 +25,6 @@ TRIES_MAX = 4
 # If several workers have failed, and there is no other, they may be restarting one after the other. The pauses before
 # further attempts last one, two and three times as long.
 RESTART_PAUSE_S = 1.0
-# A worker that stops or has restarted may have forgotten the channel's user.
-_RESTARTING = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.UNAUTHENTICATED})
 
 
 class Files(Protocol):
@@ -59,7 +58,7 @@ async def write_whole(
             avoid = file.failed_workers
             may_help = bool(tries_left) and avoid > known
             if may_help and not await file.has_other_workers():
-                may_help = len(avoid) > 1 and error.status in _RESTARTING
+                may_help = len(avoid) > 1 and error.status in RESTARTING
                 avoid = frozenset()
             if not may_help or not (file.is_removed or await _is_still_there(fs, file.status)):
                 raise
