@@ -67,13 +67,11 @@ def pytest_configure() -> None:
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Return how many processes share the tests: none more for a single file or a few tests.
 
-    End-to-end tests wait for their clusters two thirds of the time, so there are three processes for each core. Where
-    official programs run, which need more processor time, there is one process more than there are cores.
+    End-to-end tests wait for their clusters half of the time, so there are two processes for each core.
     """
     if config.option.keyword or config.option.lf or _names_files(config):
         return 0
-    cores = len(os.sched_getaffinity(0))
-    return min(3 * cores if official.jars() is None else cores + 1, ports.SHARES)
+    return min(2 * len(os.sched_getaffinity(0)), ports.SHARES)
 
 
 def pytest_xdist_setupnodes(config: pytest.Config) -> None:

@@ -71,6 +71,7 @@ def submitted(folder: Path, java_options: str, script: Path, words: Sequence[str
             cwd=folder,
             env={
                 **os.environ,
+                "JAVA_TOOL_OPTIONS": " ".join(official.BRIEF),
                 "SPARK_HOME": str(own_home),
                 "SPARK_LOCAL_IP": "127.0.0.1",
                 "PYTHONPATH": f"{spark}:{py4j}",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import gc
 import re
 import subprocess
 from collections.abc import Iterator
@@ -62,6 +63,15 @@ def trees(files: list[Path]) -> Iterator[tuple[str, ast.Module]]:
 @cache
 def tree_of(file: Path) -> ast.Module:
     return ast.parse(file.read_text(), str(file))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _without_collecting() -> Iterator[None]:
+    """The trees are millions of objects; collecting among them takes longer than parsing, here and in later files."""
+    gc.disable()
+    yield
+    tree_of.cache_clear()
+    gc.enable()
 
 
 def test_the_rules_look_at_something() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio import __version__
+from pyalluxio.processes.validation import storage
 from pyalluxio.processes.validation.plan import Finding, Plan, answer
 from tests.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
@@ -20,6 +21,8 @@ HOSTS = ["203.0.113.1", "203.0.113.2"]
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, alluxio: Run) -> FakeSsh:
     for file in ("masters", "workers"):
         (tmp_path / "home/conf" / file).write_text("\n".join(HOSTS))
+    # It forks, and a child of this process, which has threads by now, would hang. The end-to-end test runs it.
+    monkeypatch.setattr(storage, "put_mark", lambda conf, name: False)
     fake = FakeSsh(tmp_path / "ssh", monkeypatch)
     answers(fake, "any")
     return fake
