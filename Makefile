@@ -15,7 +15,8 @@ test: ## everything, with the README's command
 	bin/test
 
 full: ## all that the gate leaves out or does in small: many kills, every documented command, an hour of churn (needs Java)
-	PYALLUXIO_FULL=1 CI=1 bin/test --timeout 3600
+	sh tests/peer/fetch_spark.sh .peer/spark
+	PYALLUXIO_FULL=1 .ci/run --timeout 3600
 	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py
 	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/test_churn.py
 

@@ -26,7 +26,7 @@ def driver() -> Iterator[str]:
         yield running
 
 
-@pytest.fixture(params=[DESKTOP, PHONE], ids=["desktop", "phone"])
+@pytest.fixture(params=[DESKTOP, pytest.param(PHONE, marks=pytest.mark.full)], ids=["desktop", "phone"])
 def window(request: pytest.FixtureRequest, driver: str) -> Iterator[Window]:
     opened = Window(driver, request.param)
     yield opened

@@ -127,6 +127,7 @@ def test_first_use_sets_up_and_later_uses_start_at_once(first_use: FirstUse) -> 
     assert (fourth.returncode, fourth.stdout, fourth.stderr) == (0, f"{__version__}\n", "")
 
 
+@pytest.mark.full
 def test_an_interrupted_set_up_is_done_again(place: Path) -> None:
     """Power, Ctrl-C, a closed laptop: half an environment must never be taken for a whole one."""
     clone = copy_of_the_project(place / "clone", dependencies=FEW)
@@ -192,6 +193,7 @@ def test_adding_the_tools_for_tests_leaves_the_program_working(place: Path, firs
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to become another user")
+@pytest.mark.full
 def test_an_ordinary_user_gets_an_environment_in_the_cache(place: Path) -> None:
     """A clone that root made, used by people who may only read it."""
     clone = copy_of_the_project(place / "clone", dependencies=FEW)
@@ -213,6 +215,7 @@ def test_an_ordinary_user_gets_an_environment_in_the_cache(place: Path) -> None:
     assert len(homeless.stderr.splitlines()) == 1
 
 
+@pytest.mark.full
 def test_a_failing_pip_is_three_lines_with_the_log(place: Path) -> None:
     """Behind a firewall: two hundred lines of retries hide what to do.
 

@@ -273,6 +273,7 @@ def has_data(folder: Path) -> bool:
     return bytes_under(folder) > 0
 
 
+@pytest.mark.full
 async def test_five_masters_serve_with_two_dead(tmp_path: Path) -> None:
     """Five masters are run so that a second host may fail while the first is repaired."""
     with quorum.running(tmp_path / "cluster", count=5, properties=LIMITS) as cluster:

@@ -14,7 +14,7 @@ from tests.hosts.installed_chart import MARKS, PROXY, S3_KEYS, VALUES, Job, call
 from tests.hosts.release import Release
 from tests.peer import helm
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, *MARKS]
+pytestmark = [pytest.mark.e2e, pytest.mark.full, *MARKS]
 
 # The platform assigns an id that the image does not know.
 CHANGES = {"user": None, "group": None, "fsGroup": None, **PROXY}

@@ -14,11 +14,12 @@ from pyalluxio.client.jobs import Outcome
 from tests.e2e import quorum as quorums
 from tests.e2e.cluster import Cluster
 from tests.e2e.test_load_failover import stop
+from tests.scale import IS_FULL
 from tests.waiting import until_answered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-FILES = 400
+FILES = 400 if IS_FULL else 150
 SEED = 7
 
 

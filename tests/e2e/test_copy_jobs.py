@@ -14,7 +14,7 @@ from tests.e2e.cluster import Cluster
 from tests.s3_server import S3Server
 from tests.waiting import until_answered
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 
 @pytest.fixture(scope="module")

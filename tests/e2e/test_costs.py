@@ -28,7 +28,7 @@ from tests.e2e.test_s3_endpoint import upload
 from tests.generated_bucket import Folder, content, generated_bucket
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 CALLS = 50
 

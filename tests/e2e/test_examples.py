@@ -88,6 +88,7 @@ def test_pandas(running: Cluster) -> None:
 
 
 @needs_pandas
+@pytest.mark.full
 @pytest.mark.skipif(spark.home() is None and not IS_CI, reason=spark.why_missing())
 def test_spark_reads_what_pandas_wrote(running: Cluster) -> None:
     run(running, program("python-client.md", "pandas"))

@@ -17,7 +17,7 @@ from tests.e2e.cluster import Cluster, running
 from tests.e2e.test_load import stored
 from tests.peer.shells import OfficialShells
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 Ours = Callable[..., tuple[int, str, str]]
 NUMBER = re.compile(r"\d{13,}")

@@ -17,7 +17,7 @@ from tests.peer.shells import OfficialShells
 from tests.ports import free_port
 from tests.waiting import until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.java, pytest.mark.gate]
+pytestmark = [pytest.mark.e2e, pytest.mark.java, pytest.mark.full]
 
 LONG_S = 120
 

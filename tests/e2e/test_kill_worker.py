@@ -27,7 +27,7 @@ from tests.e2e.workload import INTERRUPTED
 from tests.scale import rounds
 from tests.waiting import until, until_answered, wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 ROUNDS = rounds("PYALLUXIO_WORKER_KILLS", 4, full=20)  # one for each point
 WRITERS = 8

@@ -88,6 +88,7 @@ def test_masters_are_restarted_under_a_writing_client(cluster: Cluster) -> None:
     assert said.index(f"{leader}: restarting") > said.index("moving the leadership"), said
 
 
+@pytest.mark.full
 def test_the_first_master_that_does_not_come_back_ends_the_restart(cluster: Cluster) -> None:
     before = cluster.masters()
     first = next(host for host in MASTERS if before[host]["role"] == "STANDBY")

@@ -22,7 +22,7 @@ from tests.e2e.cluster import HOST, Cluster, running
 from tests.peer.shells import OfficialShells
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 OFFICIAL = pytest.param("official", marks=pytest.mark.java)
 Shell = Callable[..., tuple[bool, str]]

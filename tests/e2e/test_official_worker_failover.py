@@ -12,7 +12,7 @@ from tests.e2e import quorum
 from tests.peer import official
 from tests.waiting import until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.alone, pytest.mark.java]
+pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.alone, pytest.mark.java]
 
 FILES = 5
 

@@ -119,10 +119,10 @@ def test_runner_passes_with_every_type(
 @pytest.mark.parametrize(
     ("write_type", "short_circuit"),
     [
-        ("MUST_CACHE", "true"),
         ("MUST_CACHE", "false"),
         ("CACHE_THROUGH", "true"),
-        ("THROUGH", "false"),
+        pytest.param("MUST_CACHE", "true", marks=pytest.mark.full),
+        pytest.param("THROUGH", "false", marks=pytest.mark.full),
         pytest.param("CACHE_THROUGH", "false", marks=pytest.mark.full),
         pytest.param("THROUGH", "true", marks=pytest.mark.full),
     ],

@@ -180,6 +180,7 @@ async def test_python_leads_and_ratis_follows_and_votes(members: tuple[str, Memb
         await until(lambda: java.applied == [*history, "last", "after"], what="Ratis under the new leader")
 
 
+@pytest.mark.full
 async def test_a_python_member_among_two_ratis_servers(tmp_path: Path) -> None:
     """The first master of a migration: Java elects it, continues without it, and needs it when another one is gone."""
     addresses = [f"{HOST}:{free_port()}" for _ in range(3)]

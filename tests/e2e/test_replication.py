@@ -12,7 +12,7 @@ from tests.e2e.cluster import Cluster, running
 from tests.peer.shells import OfficialShells
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 SIZE = 300_000
 BLOCK = 100_000

@@ -20,6 +20,7 @@ from tests.e2e.older_program import source_of
 from tests.e2e.quorum import Quorum
 from tests.e2e.workload import Writer
 from tests.ports import free_port
+from tests.scale import IS_FULL
 from tests.waiting import pace, until, until_answered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
@@ -27,6 +28,8 @@ pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 RELEASED = "3ea65ff"
 CALLS = 20
 STORED_FILES = 5
+# Between calls. Without it the job takes both cores, and each restart takes three times as long.
+PAUSE_S = 0.0 if IS_FULL else 0.04
 
 
 class Job:
@@ -34,7 +37,7 @@ class Job:
 
     def __init__(self, fs: AsyncFileSystem) -> None:
         self.fs = fs
-        self.writer = Writer(fs, "/job", random.Random(7), retries=True)
+        self.writer = Writer(fs, "/job", random.Random(7), retries=True, pause_s=PAUSE_S)
         self.reads = 0
 
     async def prepare(self) -> None:
@@ -64,7 +67,7 @@ class Job:
             number = self.reads % STORED_FILES
             assert await self.fs.read_bytes(f"/stored{number}") == _content(number)
             self.reads += 1
-            await pace(0.01)
+            await pace(0.01 + PAUSE_S)
 
 
 def _content(number: int) -> bytes:
@@ -126,14 +129,15 @@ async def test_from_the_first_release_and_back_and_forward(tmp_path: Path) -> No
                 await replace_all(masters, workers, None, "1h", job)
                 await until_reported(masters, f"Feature level 0. It rises to {HIGHEST} in ")
 
-                # One master back, then everything.
+                # One master back; in `make full` all processes.
                 behind = await standby(masters)
                 async with job.goes_on():
                     await replace(masters, behind, old, "")
                 await until_reported(masters, f"{journal_address(behind)} supports only 0")
-                await replace_all(masters, workers, old, "", job)
+                if IS_FULL:
+                    await replace_all(masters, workers, old, "", job)
 
-                await replace_all(masters, workers, None, "1s", job)
+                await replace_all(masters, workers if IS_FULL else (), None, "1s", job)
                 await until_reported(masters, f"Feature level {HIGHEST}.")
                 async with job.goes_on():
                     pass

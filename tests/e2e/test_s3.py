@@ -15,7 +15,7 @@ from tests.peer.shells import OfficialShells
 from tests.s3_server import SECRET, S3Server
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 ROOT = "alluxio.master.mount.table.root"
 

@@ -31,7 +31,7 @@ from tests.peer import official
 
 ROOT = Path(__file__).parents[2]
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 PORTS = ("rpc.port", "web.port", "embedded.journal.port")
 TIMEOUT_S = 60.0

@@ -41,7 +41,7 @@ from tests.e2e.worker_processes import (
 from tests.ports import free_port
 from tests.waiting import until, wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 MB = 1 << 20
 CONTENT = random.Random(1).randbytes(MB) * 48

@@ -12,7 +12,7 @@ from tests.e2e.cluster import Cluster
 from tests.peer import spark
 from tests.waiting import until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
 # A JVM, its first task and its first file take their time on a busy machine.
 STEP_TIMEOUT_S = 180.0

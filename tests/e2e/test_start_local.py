@@ -21,7 +21,7 @@ import pytest
 from pyalluxio.processes import proc, ready
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 120.0

@@ -19,7 +19,7 @@ from tests.e2e import quorum
 from tests.e2e.cluster import HOST, Cluster
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 CALLS = 200
 SWITCHES_MAX = 20

@@ -22,7 +22,7 @@ from tests.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.e2e.quorum import Quorum
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 TIMEOUT_S = 60
 

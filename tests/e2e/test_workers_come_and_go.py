@@ -113,6 +113,7 @@ async def test_what_only_a_leaving_worker_has_is_elsewhere_before_it_may_stop(tm
 
 
 @pytest.mark.java
+@pytest.mark.full
 async def test_official_readers_do_not_notice(tmp_path: Path, shells: OfficialShells) -> None:
     """A job reads for hours while machines are exchanged; one failed read costs all of it."""
     with cluster_of(tmp_path, 2, {}) as (_, around), around.file_system() as fs:

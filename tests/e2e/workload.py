@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import AlluxioError, Status
+from tests.waiting import pace
 
 BLOCK_SIZE = 128 << 10
 SIZES = (0, 1, 1_000, 40_000, BLOCK_SIZE, BLOCK_SIZE + 1)
@@ -55,6 +56,7 @@ class Writer:
     root: str
     rng: random.Random
     retries: bool
+    pause_s: float = 0.0  # after each change
     expected: dict[str, Node] = field(default_factory=dict)
     pending: list[Outcome] = field(default_factory=list)
     acknowledged: int = 0
@@ -80,6 +82,8 @@ class Writer:
                 self.interrupted += 1
                 self.interruption = f"{type(error).__name__}: {error}"
                 return
+            if self.pause_s:
+                await pace(self.pause_s)
 
     # --- calls -----------------------------------------------------------------------------------------------------
 
