@@ -38,6 +38,8 @@ ADDITIONS = {
     "alluxio.grpc.block.FreeWorkerResponse": {"freedBlocks": 10001, "onlyCopies": 10002, "blocksInUse": 10003},
     "alluxio.grpc.block.OpenLocalBlockRequest": {"readBlockIds": 10001},
     "alluxio.grpc.block.OpenLocalBlockResponse": {"mayOpenOthers": 10001},
+    "alluxio.grpc.block.CreateLocalBlockResponse": {"isSource": 10001},
+    "alluxio.grpc.block.WriteRequestCommand": {"fromBlock": 10001},
     "alluxio.grpc.block.GetWorkerIdPRequest": {"keptId": 10001},
     "alluxio.grpc.block.GetWorkerIdPResponse": {"clusterId": 10001},
     "alluxio.grpc.block.NotifyWorkerIdPResponse": {"clusterId": 10001},

@@ -23,6 +23,8 @@ from pyalluxio.wire.small_blocks import SMALL_BLOCKS
 
 # A local writer asks for at least this much more when its reservation ends, as official clients do.
 RESERVE_MORE_BYTES_MIN = 8 << 20
+# Commands to copy are too small for flow control, so the writer waits for the worker after this many bytes.
+COPY_AHEAD_BYTES_MAX = 32 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +61,8 @@ class RemoteWriter:
         self._limits = limits
         self.position = 0
         self.content_hash: str | None = None
+        self._source_id: int | None = None  # the block that the worker has open
+        self._confirmed = 0
 
     @classmethod
     async def open(cls, channel: Channel, command: Any, limits: WriteLimits) -> RemoteWriter:
@@ -87,6 +91,40 @@ class RemoteWriter:
             raise DeadlineExceeded(
                 f"The worker took no data for {self._limits.data_timeout_s:g} s at byte {self.position}."
             ) from None
+
+    async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
+        """Append bytes that are also at `offset` in an unfinished block of this worker, which reads them from there.
+
+        The first call for each block waits until the worker has opened it; if it cannot, the bytes are sent.
+        """
+        end = self.position + len(data)
+        waits = block_id != self._source_id or end - self._confirmed > COPY_AHEAD_BYTES_MAX
+        command = block_worker_pb2.WriteRequestCommand(
+            type=self._command.type,
+            id=self._command.id,
+            offset=self.position,
+            flush=waits,
+            fromBlock=block_worker_pb2.Block(block_id=block_id, offset_in_file=offset, length=len(data)),
+        )
+        try:
+            async with asyncio.timeout(self._limits.data_timeout_s):
+                await self._stream.write(block_worker_pb2.WriteRequest(command=command))
+                if waits:
+                    reply = await self._stream.read()
+                    if reply is None:
+                        raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
+                    self._confirmed = reply.offset
+        except AlluxioError as error:
+            raise _not_cancelled(error) from error
+        except TimeoutError:
+            self._stream.cancel()
+            raise DeadlineExceeded(
+                f"The worker took no data for {self._limits.data_timeout_s:g} s at byte {self.position}."
+            ) from None
+        if waits and self._confirmed != end:
+            await self.write(data)
+        else:
+            self._source_id, self.position = block_id, end
 
     async def flush(self) -> None:
         """Wait until the worker has written everything sent so far."""
@@ -227,6 +265,7 @@ class LocalBlockWriter:
         self._limits = limits
         self._count = count
         self.position = 0
+        self.is_source = False  # for `RemoteWriter.copy`
 
     @classmethod
     async def open(
@@ -270,7 +309,9 @@ class LocalBlockWriter:
         except BaseException:
             stream.cancel()
             raise
-        return cls(stream, request, descriptor, limits, count)
+        writer = cls(stream, request, descriptor, limits, count)
+        writer.is_source = reply.isSource
+        return writer
 
     async def write(self, data: memoryview) -> None:
         """Append bytes, reserving space first."""

@@ -72,13 +72,17 @@ class _OnWorker:
         waiting: _Wait,
     ) -> None:
         self._writer = writer
-        self._address = address
+        self.address = address
         self._failed = failed
         self._limits = limits
         self._waiting = waiting
 
     async def write(self, data: memoryview) -> None:
         await self._watched(self._writer.write(data), self._limits.data_timeout_s)
+
+    async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
+        assert isinstance(self._writer, RemoteWriter)
+        await self._watched(self._writer.copy(data, block_id, offset), self._limits.data_timeout_s)
 
     async def flush(self) -> None:
         await self._watched(self._writer.flush(), self._limits.flush_timeout_s)
@@ -91,11 +95,11 @@ class _OnWorker:
 
     async def _watched(self, work: Coroutine[Any, Any, None], timeout_s: float) -> None:
         try:
-            with self._waiting(self._address, timeout_s):
+            with self._waiting(self.address, timeout_s):
                 await work
         except AlluxioError as error:
             if error.status in _ANOTHER_WORKER:
-                self._failed.add(self._address)
+                self._failed.add(self.address)
             raise
 
 
@@ -140,6 +144,7 @@ class AsyncFileWriter:
         self._position = 0  # handed on, without what is held
         self._current: list[_OnWorker] = []
         self._current_position = 0
+        self._source_id: int | None = None  # the latest block, if the worker that stores the file can read it
         self._finished: list[list[_OnWorker]] = []
         self._block_count = 0
         self._ufs: RemoteWriter | None = None
@@ -325,26 +330,29 @@ class AsyncFileWriter:
     async def _send(self, view: memoryview) -> None:
         if self._with_ufs and self._ufs is None:
             await self.open_ufs()
-        if self._with_blocks:
-            try:
-                await self._send_to_blocks(view)
-            except AlluxioError as error:
-                await self._blocks_failed(error)
-        if self._to_ufs is not None:
-            await self._to_ufs.write(view)
-        self._position += len(view)
+        while view:
+            offset = self._current_position
+            part = view[: self._block_size - offset] if self._with_blocks else view
+            if self._with_blocks:
+                try:
+                    await self._send_to_block(part)
+                except AlluxioError as error:
+                    await self._blocks_failed(error)
+            if self._to_ufs is not None:
+                if self._with_blocks and self._source_id is not None:
+                    await self._to_ufs.copy(part, self._source_id, offset)
+                else:
+                    await self._to_ufs.write(part)
+            self._position += len(part)
+            view = view[len(part) :]
 
-    async def _send_to_blocks(self, view: memoryview) -> None:
-        done = 0
-        while done < len(view):
-            if not self._current:
-                await self._open_block()
-            part = view[done : done + min(len(view) - done, self._block_size - self._current_position)]
-            await _all([writer.write(part) for writer in self._current])
-            self._current_position += len(part)
-            done += len(part)
-            if self._current_position == self._block_size:
-                await self._finish_block()
+    async def _send_to_block(self, part: memoryview) -> None:
+        if not self._current:
+            await self._open_block()
+        await _all([writer.write(part) for writer in self._current])
+        self._current_position += len(part)
+        if self._current_position == self._block_size:
+            await self._finish_block()
 
     async def _open_block(self) -> None:
         """Take a new block id and open it on as many workers as there shall be copies."""
@@ -355,7 +363,7 @@ class AsyncFileWriter:
                 raise
             block_id = await self._new_block_id()
         self._block_count += 1
-        self._current, self._current_position = [], 0
+        self._current, self._current_position, self._source_id = [], 0, None
         used: set[WorkerAddress] = set()
         for copy in range(self._replication):
             try:
@@ -367,6 +375,9 @@ class AsyncFileWriter:
                 return
             self._current.append(_OnWorker(writer, address, self._failed, self._limits, self._waiting))
             used.add(address)
+            is_storing = self._to_ufs is not None and self._to_ufs.address == address
+            if is_storing and isinstance(writer, LocalBlockWriter) and writer.is_source:
+                self._source_id = block_id
 
     async def _new_block_id(self) -> int:
         if self._file.only_block_id is not None and not self._block_count:

@@ -257,6 +257,22 @@ class LocalBlocks:
         path = self.files.temporary_path(block.location, session_id, block_id)
         return BlockWriter(self, block, self._disks[block.location], path)
 
+    def is_unfinished_in_memory(self, block_id: BlockId) -> bool:
+        """Return whether a block is being written, and its directory is in memory."""
+        block = self.store.temporary(block_id)
+        return block is not None and self._disks[block.location].is_in_memory
+
+    def open_unfinished(self, block_id: BlockId) -> ReadFile | None:
+        """Open such a block for reading; None if it is not one, or its file is gone."""
+        block = self.store.temporary(block_id)
+        if block is None or not self.is_unfinished_in_memory(block_id):
+            return None
+        path = self.files.temporary_path(block.location, block.session_id, block_id)
+        try:
+            return ReadFile(self._disks[block.location], os.open(path, os.O_RDONLY | os.O_CLOEXEC), path)
+        except OSError:
+            return None
+
     def keep_open(self, block: TemporaryBlock, descriptor: int) -> None:
         """Keep a descriptor open for the block's next change to close, which saves a call on the disk's thread."""
         if self.store.temporary(block.block_id) is block and block.block_id not in self._written:

@@ -3,14 +3,15 @@
     command{type, id, …}   chunk   chunk   command{offset, flush}   chunk   …   half-close = commit
 
 After any other end the data is discarded. Backpressure: the next message is read from the stream after the last one was
-written, so HTTP/2 flow control slows the sender.
+written, so HTTP/2 flow control slows the sender. In the stream of a file, a command may stand for bytes of a block
+(`block_source`).
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from google.protobuf.message import DecodeError
 
@@ -33,6 +34,14 @@ class Target(Protocol):
 
     async def commit(self) -> str | None:
         """Make the data visible and report it to the master; return its content hash, if there is one."""
+
+
+@runtime_checkable
+class FileTarget(Protocol):
+    """A target that can get its bytes from a block, too."""
+
+    async def copy(self, part: Any) -> None:
+        """Append a part of a block that is being written; do nothing if the block is not here."""
 
 
 async def receive_block(
@@ -61,6 +70,8 @@ async def receive_block(
                 else:
                     _check_same(command, opened_by)
                     _check_position(command, target.position)
+                    if command.HasField("fromBlock") and isinstance(target, FileTarget):
+                        await target.copy(command.fromBlock)
                     if command.flush:
                         await target.flush()
                         yield pb.WriteResponse(offset=target.position)

@@ -80,7 +80,9 @@ class ShortCircuit:
                 if block_id is None:
                     block_id = BlockId(request.block_id)
                     keeps_failed = request.HasField("cleanup_on_failure") and not request.cleanup_on_failure
-                    yield pb.CreateLocalBlockResponse(path=await self._create(session, block_id, request))
+                    path = await self._create(session, block_id, request)
+                    is_source = self._blocks.is_unfinished_in_memory(block_id)
+                    yield pb.CreateLocalBlockResponse(path=path, isSource=is_source or None)
                 elif request.only_reserve_space and request.block_id == block_id:
                     await self._blocks.grow(session, block_id, request.space_to_reserve)
                     yield pb.CreateLocalBlockResponse()

@@ -19,6 +19,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.block_source import BlockSource
 from pyalluxio.worker.local_blocks import BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.publishing import AskMaster, Publication, Publisher
@@ -116,7 +117,7 @@ class WriteStreams:
             publication = None
             if self._publisher is not None:
                 publication = await self._publisher.begin(options.mount_id, path, file_id)
-            return _UfsFile(mount, path, options, self._metrics, publication)
+            return _UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
@@ -188,13 +189,20 @@ class _UfsFile:
     """A file of the under storage, created with its first byte or, empty, at the end."""
 
     def __init__(
-        self, mount: Mount, path: str, options: Any, metrics: WorkerMetrics, publication: Publication | None
+        self,
+        mount: Mount,
+        path: str,
+        options: Any,
+        metrics: WorkerMetrics,
+        publication: Publication | None,
+        source: BlockSource,
     ) -> None:
         """publication  the publication at the master; None if the master leaves it to the worker"""
         self._mount = mount
         self._path = path
         self._options = options
         self._publication = publication
+        self._source = source
         self._metrics = metrics
         self._writer: UfsWriter | None = None
         self.position = 0
@@ -205,6 +213,10 @@ class _UfsFile:
         await self._writer.write(data)
         self.position += len(data)
         self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
+
+    async def copy(self, part: Any) -> None:
+        async for piece in self._source.pieces(BlockId(part.block_id), part.offset_in_file, part.length):
+            await self.write(memoryview(piece))
 
     async def _create(self) -> UfsWriter:
         options = self._options
@@ -243,6 +255,7 @@ class _UfsFile:
             raise
 
     async def discard(self) -> None:
+        self._source.close()
         if self._writer is not None:
             writer, self._writer = self._writer, None
             await writer.abort()

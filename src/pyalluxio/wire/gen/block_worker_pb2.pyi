@@ -68,7 +68,7 @@ class ReadResponse(_message.Message):
     def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
-    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve")
+    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -79,6 +79,7 @@ class WriteRequestCommand(_message.Message):
     MEDIUM_TYPE_FIELD_NUMBER: _ClassVar[int]
     PIN_ON_CREATE_FIELD_NUMBER: _ClassVar[int]
     SPACE_TO_RESERVE_FIELD_NUMBER: _ClassVar[int]
+    FROMBLOCK_FIELD_NUMBER: _ClassVar[int]
     type: RequestType
     id: int
     offset: int
@@ -89,7 +90,8 @@ class WriteRequestCommand(_message.Message):
     medium_type: str
     pin_on_create: bool
     space_to_reserve: int
-    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ...) -> None: ...
+    fromBlock: Block
+    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
     __slots__ = ("command", "chunk")
@@ -249,10 +251,12 @@ class CreateLocalBlockRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
-    __slots__ = ("path",)
+    __slots__ = ("path", "isSource")
     PATH_FIELD_NUMBER: _ClassVar[int]
+    ISSOURCE_FIELD_NUMBER: _ClassVar[int]
     path: str
-    def __init__(self, path: _Optional[str] = ...) -> None: ...
+    isSource: bool
+    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ...) -> None: ...
 
 class RemoveBlockRequest(_message.Message):
     __slots__ = ("block_id",)
