@@ -373,6 +373,7 @@ def test_a_refused_completion_can_be_repeated(endpoint: Proxy, s3: Any, bucket: 
         ("EntityTooSmall", parts),
         ("InvalidPartOrder", parts[::-1]),
         ("InvalidPart", [{**parts[1], "ETag": etag(b"")}]),
+        ("InvalidPart", [{**parts[1], "ETag": "1234"}]),
     ]:
         with refused(code):
             s3.complete_multipart_upload(**of_upload, MultipartUpload={"Parts": wrong})
@@ -390,6 +391,8 @@ def test_a_refused_completion_can_be_repeated(endpoint: Proxy, s3: Any, bucket: 
     assert not fs.exists(f"{UPLOADS}/{aborted['UploadId']}")
     with refused("NoSuchUpload"):
         s3.complete_multipart_upload(**aborted)
+    with refused("NoSuchUpload"):
+        s3.complete_multipart_upload(**{**aborted, "MultipartUpload": {"Parts": [{"PartNumber": 1, "ETag": "1234"}]}})
 
 
 # --- keys and users --------------------------------------------------------------------------------------------------

@@ -41,8 +41,14 @@ class _NotLinked(Exception):
 
 async def complete(request: Request) -> None:
     """Make the object of the parts that the request names."""
-    wanted = named_parts(await request.document("CompleteMultipartUpload", has_checksums=False))
     address, upload_id = request.address, request.exchange.query["uploadId"]
+    try:
+        wanted = named_parts(await request.document("CompleteMultipartUpload", has_checksums=False))
+    except Refusal as refusal:
+        if refusal.code == "InvalidPart":  # a missing upload is reported first
+            async with request.users.client() as own:
+                await Uploads(own).get(upload_id, address, request.user)
+        raise
     writing.is_only_new(request)
 
     async def work() -> str:
