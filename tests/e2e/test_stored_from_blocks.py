@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import random
+import signal
 import subprocess
 import tempfile
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +16,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.client.block_writer import LocalBlockWriter, RemoteWriter
+from pyalluxio.errors import Unavailable
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 from tests.waiting import wait_until
@@ -27,7 +31,7 @@ DATA = random.Random(3).randbytes(9 * MB + 17)
 @pytest.fixture(scope="module")
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
-        worker = {TIER: memory, "alluxio.worker.ramdisk.size": "24MB"}
+        worker = {TIER: memory, "alluxio.worker.ramdisk.size": "24MB", cluster.PROCESSES: "2"}
         with cluster.running(tmp_path_factory.mktemp("cluster"), worker=worker) as running:
             yield running
 
@@ -75,6 +79,8 @@ def test_the_cache_is_full_in_the_middle_of_a_block(served: Cluster, sent: list[
     with fs, fs.open("/large", "wb", write_type="CACHE_THROUGH", block_size_bytes=20 * MB) as file:
         for _ in range(4):
             file.write(DATA)
+        file.flush()
+        assert not open_blocks(served), "its memory would be missing for other writers"
     assert 0 < sum(sent) < 3 * len(DATA)
     assert (served.ufs / "large").read_bytes() == DATA * 4
 
@@ -95,6 +101,48 @@ def test_bytes_are_sent_if_the_file_of_a_block_is_gone(
     assert sum(sent) == len(DATA)
     assert (served.ufs / "wiped").read_bytes() == fs.read_bytes("/wiped") == DATA
     fs.delete("/wiped")
+
+
+@pytest.mark.parametrize("write_type", ["CACHE_THROUGH", "MUST_CACHE"])
+def test_a_block_that_is_cut_leaves_no_zeros(served: Cluster, fs: FileSystem, write_type: str) -> None:
+    """The worker is behind when another program cuts the file, and the client writes on."""
+    options = {"write_type": write_type, "block_size_bytes": 16 * MB}
+    with pytest.raises(Unavailable, match="has cut it"), fs.open("/cut", "wb", **options) as file:
+        file.write(DATA[: 2 * MB])
+        file.flush()
+        (block,) = (each for each in Path(served.worker.properties[TIER]).rglob("*-*") if each.stat().st_size == 2 * MB)
+        os.kill(served.worker.pid, signal.SIGSTOP)
+        resuming = threading.Timer(2, os.kill, (served.worker.pid, signal.SIGCONT))
+        try:
+            file.write(DATA[2 * MB : 4 * MB])
+            os.truncate(block, 0)
+            resuming.start()
+            file.write(DATA[4 * MB : 6 * MB])
+        finally:
+            resuming.cancel()
+            os.kill(served.worker.pid, signal.SIGCONT)
+    assert not (served.ufs / "cut").exists() and not fs.exists("/cut")
+
+
+def test_the_writer_waits_for_a_worker_that_is_behind(
+    served: Cluster, fs: FileSystem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else a client of the S3 endpoint would send a whole object at once, and time out while it is being stored."""
+    monkeypatch.setattr("pyalluxio.client.block_writer.COPY_AHEAD_BYTES_MAX", 3 * MB)
+    confirmed_mb: list[int] = []
+    copy = RemoteWriter.copy
+
+    async def copy_and_note(self: RemoteWriter, data: memoryview, block_id: int, offset: int) -> None:
+        await copy(self, data, block_id, offset)
+        confirmed_mb.append(self._confirmed // MB)
+
+    monkeypatch.setattr(RemoteWriter, "copy", copy_and_note)
+    with fs.open("/slow", "wb", block_size_bytes=16 * MB) as file:
+        for start in range(0, 9 * MB, MB):
+            file.write(DATA[start : start + MB])
+    assert confirmed_mb == [1, 1, 1, 1, 5, 5, 5, 5, 9]
+    assert (served.ufs / "slow").read_bytes() == DATA[: 9 * MB]
+    fs.delete("/slow")
 
 
 def test_a_discarded_file_leaves_no_block_open(served: Cluster, fs: FileSystem) -> None:

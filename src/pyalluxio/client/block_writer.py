@@ -24,7 +24,7 @@ from pyalluxio.wire.small_blocks import SMALL_BLOCKS
 # A local writer asks for at least this much more when its reservation ends, as official clients do.
 RESERVE_MORE_BYTES_MIN = 8 << 20
 # Commands to copy are too small for flow control, so the writer waits for the worker after this many bytes.
-COPY_AHEAD_BYTES_MAX = 32 << 20
+COPY_AHEAD_BYTES_MAX = 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class RemoteWriter:
 
     async def write(self, data: memoryview) -> None:
         """Send bytes; returns once flow control has taken them."""
-        size = self._limits.chunk_bytes
+        size, self._source_id = self._limits.chunk_bytes, None
         try:
             async with asyncio.timeout(self._limits.data_timeout_s):
                 for start in range(0, len(data), size):
@@ -327,6 +327,11 @@ class LocalBlockWriter:
     def _write_all(self, data: memoryview) -> None:
         done = 0
         try:
+            if os.fstat(self._descriptor).st_size < self.position:  # writing on would fill the gap with zeros
+                raise Unavailable(
+                    f"The file of block {self._request.block_id} has fewer than the {self.position} bytes that were "
+                    "written: another program has cut it. Write the file again."
+                )
             while done < len(data):
                 done += os.pwrite(self._descriptor, data[done:], self.position + done)
         except OSError as error:

@@ -262,14 +262,14 @@ class LocalBlocks:
         block = self.store.temporary(block_id)
         return block is not None and self._disks[block.location].is_in_memory
 
-    def open_unfinished(self, block_id: BlockId) -> ReadFile | None:
-        """Open such a block for reading; None if it is not one, or its file is gone."""
+    def open_unfinished(self, block_id: BlockId) -> int | None:
+        """Return a descriptor to read such a block, which the caller closes; None if there is no such file."""
         block = self.store.temporary(block_id)
         if block is None or not self.is_unfinished_in_memory(block_id):
             return None
         path = self.files.temporary_path(block.location, block.session_id, block_id)
         try:
-            return ReadFile(self._disks[block.location], os.open(path, os.O_RDONLY | os.O_CLOEXEC), path)
+            return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
             return None
 

@@ -208,6 +208,10 @@ class _UfsFile:
         self.position = 0
 
     async def write(self, data: memoryview) -> None:
+        self._source.close()
+        await self._append(data)
+
+    async def _append(self, data: memoryview) -> None:
         if self._writer is None:
             self._writer = await self._create()
         await self._writer.write(data)
@@ -216,7 +220,7 @@ class _UfsFile:
 
     async def copy(self, part: Any) -> None:
         async for piece in self._source.pieces(BlockId(part.block_id), part.offset_in_file, part.length):
-            await self.write(memoryview(piece))
+            await self._append(memoryview(piece))
 
     async def _create(self) -> UfsWriter:
         options = self._options
