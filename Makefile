@@ -11,14 +11,14 @@ check: ## format, lint, types, layers, fast tests: what CI runs first
 	$(PYTHON) -c "from importlinter.cli import lint_imports_command as main; main()"
 	$(PYTHON) -m pytest tests --ignore=tests/e2e -q
 
-test: ## everything, with the README's command
+test: ## the README's command
 	bin/test
 
 full: ## all that the gate leaves out or does in small: many kills, every documented command, an hour of churn (needs Java)
-	sh tests/peer/fetch_spark.sh .peer/spark
 	PYALLUXIO_FULL=1 .ci/run --timeout 3600
 	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py
 	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/test_churn.py
+	PYALLUXIO_CHURN_S=600 PYALLUXIO_CHURN_MASTERS=3 bin/test --timeout 0 -rP tests/e2e/test_churn.py
 
 e2e: ## real processes on loopback; against official programs when Java is there
 	bin/test tests/e2e

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.processes import blocks_after_logout
+from pyalluxio.processes.validation import this_host
+from pyalluxio.processes.validation.plan import Finding, Member, Plan
 from tests.configuration import conf_of
 
 FOLDER = "/dev/shm/alluxio-1000"
@@ -72,3 +74,11 @@ def test_the_systemd_unit_protects_the_blocks_of_its_user() -> None:
     (before,) = [line for line in lines if line.startswith("ExecStartPre=")]
     assert before.startswith("ExecStartPre=+"), "only root may do it for another user"
     assert before.endswith(f"loginctl enable-linger {user}")
+
+
+def test_init_validate_reports_it_as_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = warning(host(tmp_path))
+    monkeypatch.setattr(blocks_after_logout, "warning", lambda conf: text)
+    conf = conf_of({"alluxio.home": str(tmp_path)}, role="worker", memory_folder=str(tmp_path / "blocks"))
+    plan = Plan(0, (Member("h1", ("worker",)),), (), "", ("folders",))
+    assert Finding("folders", text, is_error=False) in this_host.examine(lambda role: conf, plan)
