@@ -164,6 +164,10 @@ def test_a_user_of_the_cluster_has_only_its_own_rights(host: Host, fs: FileSyste
     fs.create_directory("/home")
     fs.set_attribute("/home", owner="guest")
     fs.write_bytes("/home/of-root", b"kept")
+    fs.write_bytes("/home/secret", b"secret")
+    fs.write_bytes("/for-all", b"kept")
+    for path, mode in (("/home/secret", 0o622), ("/for-all", 0o666)):
+        fs.set_attribute(path, mode=mode)
     mount = host.mount("alluxio.security.login.username=guest")
     # As git and tar do it: the file is read-only from the start, and gets its time later.
     host.run(f"cd {mount.folder}/home; (umask 222; echo own > own); touch -d @5 own")
@@ -171,6 +175,9 @@ def test_a_user_of_the_cluster_has_only_its_own_rights(host: Host, fs: FileSyste
     for command, message in [
         ("echo new > home/of-root", "Permission denied"),
         ("touch new", "Permission denied"),
+        ("cat home/secret", "Permission denied"),
+        ("cat <> home/secret", "Permission denied"),
+        ("echo more >> for-all", "Permission denied"),  # the shell would not notice an error of `close`
         ("chmod 777 home/of-root", "Operation not permitted"),
         ("chown 54321 home/own", "Operation not permitted"),
     ]:

@@ -20,6 +20,7 @@ import pytest
 from pyalluxio.client import FileSystem
 from pyalluxio.fuse.content import FILE_BYTES_MAX
 from pyalluxio.fuse.listing import PAGE_ENTRIES
+from pyalluxio.proxy.s3 import attributes as s3_attributes
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster
@@ -481,3 +482,31 @@ def test_a_file_in_memory_survives_its_worker_and_a_streamed_one_fails(
     with fails(errno.EIO):
         os.close(large)
     assert [fs.read_bytes(f"{place.path}/{name}") for name in ("small", "large")] == [LARGE[:MB], b"old"]
+
+
+@pytest.mark.parametrize("change", ["rotated", "deleted"])
+def test_changes_to_an_old_version_do_not_undo_another_client(place: Place, fs: FileSystem, change: str) -> None:
+    """When logs are rotated, the new file was replaced by the old one with its last line."""
+    path = f"{place.path}/log"
+    fs.write_bytes(path, b"old")
+    descriptor = os.open(place.plain / "log", os.O_WRONLY | os.O_APPEND)
+    os.write(descriptor, b"+")
+    if change == "rotated":
+        fs.rename(path, f"{path}.1")
+        fs.write_bytes(path, b"new")
+    else:
+        fs.delete(path)
+    with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+        os.close(descriptor)
+    found = {each.name: fs.read_bytes(each.path) for each in fs.list_status(place.path)}
+    assert found == ({"log": b"new", "log.1": b"old"} if change == "rotated" else {})
+
+
+def test_a_new_version_keeps_the_metadata_of_an_object(place: Place, fs: FileSystem) -> None:
+    """The old ETag would make clients of the S3 endpoint keep the old content."""
+    kept = dict.fromkeys((s3_attributes.CONTENT_TYPE, s3_attributes.HEADERS, s3_attributes.TAGS), b"kept")
+    fs.write_bytes(f"{place.path}/object", b"old", xattr={**kept, s3_attributes.ETAG: b"old"})
+    with (place.plain / "object").open("ab") as file:
+        file.write(b"+")
+    assert fs.get_status(f"{place.path}/object").xattr == kept
+    assert os.listxattr(place.plain / "object") == []

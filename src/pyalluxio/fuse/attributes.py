@@ -25,6 +25,9 @@ SYMLINK = "fuse.symlink"
 STICKY = "fuse.sticky"
 MTIME = "fuse.mtime"
 USER_PREFIX = "user."
+# Of an object (proxy/s3/attributes.py): a new version keeps these, and not the ETag.
+_OF_S3 = ("s3_content_type", "s3_headers", "s3_tags")
+_KEPT = (USER_PREFIX, "fuse.", *_OF_S3)
 _TIME_NS_MAX = 1 << 92  # its seconds fit the kernel's 64 bits
 
 
@@ -46,7 +49,7 @@ class Attributes(Struct, gc=False):
     @classmethod
     def of(cls, status: FileInfo) -> Attributes:
         """Take them from a status."""
-        xattr = {name: value for name, value in status.xattr.items() if name.startswith((USER_PREFIX, "fuse."))}
+        xattr = {name: value for name, value in status.xattr.items() if name.startswith(_KEPT)}
         kind = kind_of(status)
         return cls(
             status.file_id,

@@ -6,6 +6,7 @@ Rule 2: a small file is in memory and can be changed anywhere. A larger one is s
 Rule 3: a change that fails discards everything since the last commit, and all later calls fail with its errno. A file
         with a part missing is never stored.
 Rule 4: a draft can be changed after a commit. It then starts from a copy of what was committed.
+Rule 5: changes to a copy are refused if the path no longer has the original: they would undo another client's work.
 """
 
 from __future__ import annotations
@@ -59,6 +60,7 @@ class Draft:
         self._created = created
         self._content: Content | None = None  # None: that of the cluster's version
         self._has_committed = False
+        self._is_copy = False
         self._failure: int | None = None
         self.lock = asyncio.Lock()
         self.writers = 0
@@ -98,6 +100,7 @@ class Draft:
         async def truncate() -> None:
             if size_bytes == 0:
                 await self._replace_content(InMemory(self._budget))
+                self._is_copy = False
             elif size_bytes == self._node.attributes.size_bytes:
                 return
             else:
@@ -218,7 +221,7 @@ class Draft:
             raise
         finally:
             await reading.close()
-        self._content = content
+        self._content, self._is_copy = content, True
         return content
 
     async def _stream(self) -> Streamed:
@@ -244,12 +247,16 @@ class Draft:
         if not node.is_dirty or node.is_deleted or content is None:
             return
         path, size = self._tree.nodes.path(node), node.attributes.size_bytes
+        if self._is_copy:
+            found = await self._tree.status(path)
+            if found is None or found.file_id != node.attributes.file_id:
+                raise stale(f"{path} was replaced, renamed or deleted by another client while it was open.")
         if isinstance(content, Streamed):
             begun = await content.complete(size)
             self._content = None
         else:
             begun = await self._upload(content, size)
-        self._has_committed = True
+        self._has_committed = self._is_copy = True
         status = await self._tree.status(path)
         if status is not None and status.file_id == begun.file_id:
             stored = Attributes.of(status)

@@ -18,8 +18,10 @@ from itertools import count
 from time import monotonic
 from typing import NamedTuple
 
+from pyalluxio import path as paths
 from pyalluxio.client.file_reader import AsyncFileReader
 from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fuse import callers
 from pyalluxio.fuse.attributes import Attributes
@@ -61,7 +63,7 @@ class Files:
             file = None
             if not node.is_dirty and not (node.is_deleted and node.handles):
                 if is_writing(flags):
-                    await self._check_writable(node, replaces=bool(flags & os.O_TRUNC))
+                    await self._check_writable(node, replaces=bool(flags & os.O_TRUNC), reads=not flags & os.O_WRONLY)
                 else:
                     file = await self._open_reader(node)
             draft = self._join_draft(node) if is_writing(flags) else None
@@ -187,18 +189,24 @@ class Files:
         except (NotFound, IsDirectory, NotDirectory):
             nodes.update(node, None, asked_s)
             raise stale() from None
-        if not nodes.update(node, Attributes.of(file.status), asked_s):
+        try:
+            if not nodes.update(node, Attributes.of(file.status), asked_s):
+                raise stale()
+            await require_readable(self._tree.fs, file.status, self._tree.user)
+        except BaseException:
             await file.close()
-            raise stale()
+            raise
         return file
 
-    async def _check_writable(self, node: Node, *, replaces: bool) -> None:
+    async def _check_writable(self, node: Node, *, replaces: bool, reads: bool = False) -> None:
+        """Refuse what the commit would: many programs ignore an error of `close`."""
         tree = self._tree
         await tree.refresh(node)
         path = tree.nodes.path(node)
         if not node.attributes.is_complete and not node.is_dirty and not replaces:
             raise Refused(errno.EBUSY, f"{path} is incomplete: another client is writing it, or its writer died.")
-        await tree.fs.check_access(path, "-w-")
+        await tree.fs.check_access(path, "rw-" if reads else "-w-")
+        await tree.fs.check_access(paths.parent(path), "-w-")  # each version is a new file
 
     def _add(self, handle: Handle) -> int:
         handle_id = next(self._handle_ids)

@@ -28,7 +28,8 @@ class Tree:
         self.options = options
         self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
         self.gate = PathGate()
-        self.users = owners.users(login_user(fs.configuration), options.uid)
+        self.user = login_user(fs.configuration)
+        self.users = owners.users(self.user, options.uid)
         self.groups = owners.groups(options.gid)
 
     def path_in(self, parent: Node, name: str) -> str:

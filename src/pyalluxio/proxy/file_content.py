@@ -15,13 +15,6 @@ PIECE_BYTES = 2 << 20
 EXACT_BYTES_MAX = 16 << 20
 
 
-async def require_readable(fs: AsyncFileSystem, status: FileInfo, user: str) -> None:
-    """Raise PermissionDenied unless a user may read a file. As in 2.9, the leader does not check that for an open."""
-    needed = 0o400 if status.owner == user else 0o044
-    if status.mode & needed != needed or status.has_extended_acl:
-        await fs.check_access(status.path, "r--")
-
-
 async def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> AsyncGenerator[bytes, None]:
     """Yield the bytes from `start` to `end`. Raises FileReplaced: they would be those of another version."""
     if start >= end:

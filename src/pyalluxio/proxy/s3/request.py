@@ -12,8 +12,8 @@ from xml.etree.ElementTree import Element
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
-from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import ClientGone, Exchange
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
@@ -82,7 +82,7 @@ class Request:
         address = address or self.address
         found = await self.status(address.path)
         if found is not None and found.is_directory == address.is_folder and is_object(found):
-            await file_content.require_readable(self.fs, found, self.user)
+            await require_readable(self.fs, found, self.user)
             return found
         if found is None:
             await self.bucket(address)
