@@ -171,3 +171,17 @@ def test_a_proxy_joins_a_local_cluster(tmp_path: Path) -> None:
     finally:
         stopped = run("process", "stop", "local")
     assert "Stopped proxy" in stopped and proc.is_free("127.0.0.1", port)
+
+
+def test_an_upload_goes_on_when_the_cache_is_full(tmp_path: Path) -> None:
+    """Several uploads at a time fill a worker with parts that it may not evict."""
+    with (
+        cluster.running(tmp_path, worker={"alluxio.worker.ramdisk.size": "12MB"}) as servers,
+        proxy.running(tmp_path / "proxy", servers.client, properties=SMALL_PARTS) as endpoint,
+        servers.file_system() as fs,
+    ):
+        fs.write_bytes("/only-copy", bytes(11 * MB), write_type="MUST_CACHE", block_size_bytes=MB)
+        s3, data = endpoint.s3(attempts=2), data_of(2 * MB)
+        s3.create_bucket(Bucket="b")
+        s3.complete_multipart_upload(**upload(s3, "b", "k", {1: data, 2: data[:-1]}))
+        assert content(s3, "b", "k") == data + data[:-1]

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AlreadyExists, NotFound
+from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
 from pyalluxio.proxy.s3.documents import fields, group, iso_time, person
@@ -85,6 +85,10 @@ async def _write_part(
     except (NotFound, AlreadyExists) as error:
         await store.get(upload.id, upload.address, upload.user)
         raise Refusal("ServiceUnavailable", f"Part {number} was sent twice at a time: send it again. {error}") from None
+    except ResourceExhausted:
+        if not upload.is_uncached:
+            await store.stop_caching(upload)  # clients repeat a request after SlowDown
+        raise
 
 
 async def abort(request: Request) -> None:

@@ -27,6 +27,7 @@ from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
 
 FOLDER = f"/{BOOKKEEPING}/multipart"
 RECORD = "s3_upload"  # JSON: bucket, key, user
+UNCACHED = "s3_upload_uncached"  # the cache had no room for a part
 PARTS_MAX = 10_000
 # A part is one block, which the object takes over. A larger part has blocks of this size.
 BLOCK_BYTES_MAX = 256 << 20
@@ -45,6 +46,7 @@ class Upload(NamedTuple):
     user: str
     began_ms: int
     xattr: Mapping[str, bytes]
+    is_uncached: bool = False
 
     @property
     def folder(self) -> str:
@@ -125,11 +127,16 @@ class Uploads:
         policy, workers = SameWorker(upload.id), await self.fs.context.workers()
         room = policy.pick(workers, Locality(frozenset())).capacity_bytes * SHARE_OF_WORKER_MAX if workers else 0
         options: dict[str, Any] = {"overwrite": True, "length_bytes": length, "ttl_ms": -1, "mode": 0o600}
-        if length is None or number * length > room:
+        if upload.is_uncached or length is None or number * length > room:
             return options | {"write_type": "THROUGH"}
         # With one byte to spare, the master adds the block when it creates the file.
         options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
         return options | {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": CACHED_MS, "policy": policy}
+
+    async def stop_caching(self, upload: Upload) -> None:
+        """Let further parts go to the under storage, whichever proxy gets them."""
+        with suppress(NotFound):
+            await self.fs.set_attribute(upload.folder, xattr={UNCACHED: b"1"})
 
     async def remove(self, upload: Upload) -> None:
         """Delete an upload with its parts."""
@@ -155,4 +162,4 @@ def _upload_of(status: FileInfo) -> Upload | None:
     except (KeyError, ValueError, TypeError):
         return None
     xattr = {name: status.xattr[name] for name in (CONTENT_TYPE, HEADERS, TAGS) if name in status.xattr}
-    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr)
+    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, UNCACHED in status.xattr)
