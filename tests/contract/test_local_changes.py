@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -9,8 +10,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from pyalluxio.errors import AlluxioError
 from pyalluxio.ufs import CreateOptions, local
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local import WRITE_BEHIND_BYTES, LocalUfs
 
 
 class Written:
@@ -91,3 +93,26 @@ async def test_other_cases_change_nothing(written: Written, case: str) -> None:
     UNUSUAL[case](written)
     assert await written.store.publish(str(written.source), str(written.target), written.options) is None
     assert written.source.exists()
+
+
+@pytest.mark.parametrize("writes", [1, 3])
+async def test_a_failed_sync_while_writing_fails_the_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, writes: int
+) -> None:
+    """Linux reports lost pages once, so the final fsync succeeds."""
+    errors = [OSError(errno.EIO, "the disk failed")]
+
+    def fail_once(descriptor: int) -> None:
+        if errors:
+            raise errors.pop()
+
+    monkeypatch.setattr(os, "fdatasync", fail_once)
+    writer = await LocalUfs(str(tmp_path)).create(str(tmp_path / "file"))
+    with pytest.raises(AlluxioError, match="the disk failed"):
+        try:
+            for _ in range(writes):
+                await writer.write(bytes(WRITE_BEHIND_BYTES))
+            await writer.close()
+        finally:
+            await writer.abort()
+    assert list(tmp_path.iterdir()) == []

@@ -26,7 +26,7 @@ BODY_BYTES_MAX = 5 << 40  # the largest object of S3
 # A multiple of the chunks that writers send, which they would otherwise copy once more.
 PIECE_BYTES = 2 << 20
 PARTS_HELD_MAX = 4096
-# Hashing more than this is worth a thread, which runs while the piece is written.
+# Hashing more than this is worth a thread, which runs while the piece is written and the next one arrives.
 INLINE_BYTES_MAX = 128 << 10
 _SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 _SIGNED_CHUNKS = ("STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER")
@@ -118,16 +118,19 @@ class Payload:
     async def pieces(self) -> AsyncIterator[bytes]:
         """Yield the content in pieces. Raises Refusal; ClientGone."""
         length = 0
+        hashing: asyncio.Future[None] | None = None
         async for piece in self._gathered():
             length += len(piece)
             if self.length is not None and length > self.length:
                 break
+            if hashing is not None:
+                await hashing
             if len(piece) <= INLINE_BYTES_MAX:
                 self._hash(piece)
-                yield piece
-                continue
-            hashing = asyncio.get_running_loop().run_in_executor(None, self._hash, piece)
+            else:
+                hashing = asyncio.get_running_loop().run_in_executor(None, self._hash, piece)
             yield piece
+        if hashing is not None:
             await hashing
         if self.length is not None and length != self.length:
             raise Refusal("IncompleteBody", f"The request names {self.length} bytes, but its body has {length}.")

@@ -68,8 +68,8 @@ _NAME_CACHE_SECONDS = 60
 _MODE_BITS = 0o777
 _DEFAULT_ACL = "system.posix_acl_default"
 
-# File systems allow names of 255 bytes, some (eCryptfs) 143. The mark of a temporary name takes 31.
 WRITE_BEHIND_BYTES = 4 << 20
+# File systems allow names of 255 bytes, some (eCryptfs) 143. The mark of a temporary name takes 31.
 _NAME_START_BYTES_MAX = 100
 
 _P = ParamSpec("_P")
@@ -206,23 +206,30 @@ class _LocalWriter(UfsWriter):
         self._temporary = temporary
         self._descriptor = descriptor
         self._root = root
-        self._length = self._handed_over = 0
+        self._unsynced_bytes = 0
+        self._syncing: asyncio.Task[None] | None = None
 
     async def write(self, data: bytes | memoryview) -> None:
-        await in_thread(self._write, self._descriptor, data)
+        await in_thread(_write_all, self._descriptor, data, self._path)
+        self._unsynced_bytes += len(data)
+        if self._unsynced_bytes >= WRITE_BEHIND_BYTES and (self._syncing is None or self._syncing.done()):
+            await self._synced()
+            # While the next bytes arrive, so that the final fsync has little left to do.
+            own = await _open(os.close, os.dup, self._descriptor)
+            self._unsynced_bytes, self._syncing = 0, asyncio.create_task(in_thread(_sync_and_close, own))
+            self._syncing.add_done_callback(lambda done: done.cancelled() or done.exception())  # after `abort`
 
-    def _write(self, descriptor: int, data: bytes | memoryview) -> None:
-        _write_all(descriptor, data, self._path)
-        self._length += len(data)
-        if self._length - self._handed_over >= WRITE_BEHIND_BYTES:
-            # Linux starts to write these pages and does not wait, so the final fsync has little left to do.
-            with contextlib.suppress(OSError):
-                os.posix_fadvise(
-                    descriptor, self._handed_over, self._length - self._handed_over, os.POSIX_FADV_DONTNEED
-                )
-            self._handed_over = self._length
+    async def _synced(self) -> None:
+        """Raise the error of the latest sync: Linux reports it once, and the final fsync would succeed."""
+        if self._syncing is not None:
+            await asyncio.shield(self._syncing)
 
     async def close(self, *, only_new: bool = False) -> str | None:
+        try:
+            await self._synced()
+        except BaseException:
+            await self.abort()
+            raise
         descriptor, self._descriptor = self._descriptor, -1
         return await in_thread(_publish, descriptor, self._temporary, self._path, self._root, only_new)
 
@@ -616,6 +623,13 @@ def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:
     except OSError as error:
         error.filename = path
         raise
+
+
+def _sync_and_close(descriptor: int) -> None:
+    try:
+        os.fdatasync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _write_file(path: str, data: bytes, options: CreateOptions, root: str) -> UfsStatus | None:
