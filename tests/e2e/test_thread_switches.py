@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import statistics
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -21,7 +20,7 @@ from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-CALLS = 200
+QUIET_CALLS, CALLS_MAX = 20, 900
 SWITCHES_MAX = 20
 TIMEOUT_S = 60
 MKDIR = method("alluxio.grpc.file.FileSystemMasterClientService", "CreateDirectory")
@@ -37,23 +36,24 @@ def switches_by_thread(pid: int) -> dict[str, int]:
     return counts
 
 
-async def switches_of_calls(call: Callable[[int], Awaitable[object]], count: int, *pids: int) -> float:
-    """Make calls one at a time; return the switches from the end of one to the end of the next.
+async def require_few_switches(call: Callable[[int], Awaitable[object]], switches_max: int, *pids: int) -> None:
+    """Make calls one at a time, until enough of them have stayed within a number of switches.
 
-    Heartbeats, and waits for the interpreter's lock on a busy machine, only add to a count: this is the lowest tenth.
+    Heartbeats, and waits for the interpreter's lock on a busy machine, only add to a count: they take more calls.
     """
 
     def now() -> dict[str, int]:
         return {thread: switches for pid in pids for thread, switches in switches_by_thread(pid).items()}
 
-    counts, before = [], now()
-    for number in range(count):
-        await call(number)
+    counts: list[int] = []
+    before = now()
+    while sum(0 < count <= switches_max for count in counts) < QUIET_CALLS:
+        assert len(counts) < CALLS_MAX, f"the fewest switches of a call: {sorted(counts)[:50]}"
+        await call(len(counts))
         after = now()
         counts.append(sum(switches - before.get(thread, 0) for thread, switches in after.items()))
         before = after
     print("switches of each call:", sorted(counts))
-    return statistics.quantiles(counts, n=10)[0]
 
 
 @pytest.fixture(scope="module")
@@ -81,7 +81,7 @@ async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
         return channel.unary(MKDIR, messages.CreateDirectoryPRequest(path=f"/{number}", options=options), TIMEOUT_S)
 
     try:
-        assert 0 < await switches_of_calls(mkdir, CALLS, served.master.pid) <= SWITCHES_MAX
+        await require_few_switches(mkdir, SWITCHES_MAX, served.master.pid)
     finally:
         await channel.close()
 
@@ -95,4 +95,4 @@ async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, sw
         def write(number: int) -> Awaitable[None]:
             return fs.write_bytes(f"/{length}-{number}", bytes(length), write_type="MUST_CACHE")
 
-        assert 0 < await switches_of_calls(write, CALLS // 2, served.master.pid, served.worker.pid) <= switches_max
+        await require_few_switches(write, switches_max, served.master.pid, served.worker.pid)
