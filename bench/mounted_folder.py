@@ -103,6 +103,9 @@ def one_round(host: Host, setup: Setup, number: int, sizes: tuple[str, str]) -> 
     for what, size in zip(("large", "small"), sizes, strict=True):
         yield step(f"cp {size} in", f"cp -r {what} {top}/")
         forget_cached(host.seen_here(top))
+        if what == "large":  # the next step mostly measures the local disk
+            yield step(f"cp {size} to null", f"cp {top}/{what} /dev/null")
+            forget_cached(host.seen_here(top))
         yield step(f"cp {size} out", f"cp -r {top}/{what} copy")
         host.run(f"diff -r {what} copy; rm -r copy", timeout_s=STEP_TIMEOUT_S)
     yield step("rm -r of all", f"rm -r {top}")

@@ -61,6 +61,17 @@ def test_a_lost_leader_returns_with_an_empty_volume(release: Release, job: Job) 
     assert [(member["state"], member["votes"]) for member in members] == [("AVAILABLE", True)] * 3
 
 
+def test_a_lost_standby_returns_with_its_volume(release: Release, job: Job) -> None:
+    """It has a new address, under which the leader must find it again."""
+    leader = release.leader()
+    name = next(name for name in release.wanted("master") if name != leader.name)
+    release[name].kill()
+    job.continues()
+    release.create(name).wait_until_ready()
+    members = json.loads(release.alluxio("quorum info --json"))["members"]
+    assert [(member["state"], member["votes"]) for member in members] == [("AVAILABLE", True)] * 3
+
+
 def test_a_lost_worker_is_used_again_at_its_new_address(release: Release, job: Job) -> None:
     """A client that kept the old address would be left without workers once the other one is replaced, too."""
     for name in release.wanted("worker"):
