@@ -28,7 +28,7 @@ from tests.scale import rounds
 from tests.state_digest import differences, digest
 from tests.waiting import until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 ROUNDS = rounds("PYALLUXIO_MASTER_KILLS", 3, full=50)
 WRITERS = 8
