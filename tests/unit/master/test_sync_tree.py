@@ -15,6 +15,7 @@ from pyalluxio.journal import codec
 from pyalluxio.journal.entries import AddMountPointEntry
 from pyalluxio.journal.node import EntryKind
 from pyalluxio.master.commit.touched_paths import PATHS_MAX, TouchedPaths
+from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.storage_findings import StorageFailed
 from pyalluxio.master.namespace.tree_sync import Listing, TreeSync
 from pyalluxio.master.ops import sync_tree
@@ -305,6 +306,27 @@ async def test_a_directory_that_is_replaced_while_it_is_listed(monkeypatch: pyte
         monkeypatch.setattr(MemoryStorage, "tree", tree)
         await cluster.names("/d")
         assert await cluster.names("/d") == ["/d/new"]
+    disk.check()
+
+
+async def test_a_directory_that_returns_after_the_listing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It was deleted in the storage, and a file that was persisted brought it back: its old files stayed visible."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        await disk.ufs.put("/data/d/old")
+        assert await cluster.names("/", recursive=True) == ["/d", "/d/old"]
+        await disk.ufs.delete_directory("/data/d", recursive=True)
+
+        async def tree(self: MemoryStorage, path: str, **options: Any) -> AsyncIterator[TreePage]:
+            pages = [page async for page in MemoryUfs.tree(self, path, **options)]
+            monkeypatch.undo()
+            await disk.ufs.put("/data/d/new")
+            for page in pages:
+                yield page
+
+        monkeypatch.setattr(MemoryStorage, "tree", tree)
+        await cluster.master.metadata.resync("/", Descendants.ALL)
+        assert await cluster.names("/", recursive=True) == ["/d", "/d/new"]
     disk.check()
 
 

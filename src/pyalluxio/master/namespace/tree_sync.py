@@ -192,13 +192,12 @@ class TreeSync:
         tally.directory_count += directory_count
         tally.file_count += len(part.found) - directory_count
         wanted.saw(len(part.found))
-        unclear = list(differences.unclear)
+        looks = [functools.partial(self._look, area, at, wanted, tally, was_missing=True) for at in differences.unclear]
         if differences.to_apply:
             applied = await self._apply(area, differences.to_apply, wanted, touched)
             tally.change_count += applied.changed
-            unclear += applied.unclear
-        if unclear:
-            looks = [functools.partial(self._look, area, at, wanted, tally) for at in unclear]
+            looks += [functools.partial(self._look, area, at, wanted, tally) for at in applied.unclear]
+        if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
 
     async def _apply(
@@ -217,14 +216,18 @@ class TreeSync:
             self._report_conflict(path_of(area, at), found)
         return applied
 
-    async def _look(self, area: Area, at: str, wanted: Wanted, tally: SyncTally) -> None:
-        """Compare a single path, and the content of a directory that it adds."""
+    async def _look(self, area: Area, at: str, wanted: Wanted, tally: SyncTally, *, was_missing: bool = False) -> None:
+        """Compare a single path, and the content of a directory that it adds.
+
+        was_missing  the listing lacks the path: if the directory has appeared since, nothing in it was compared
+        """
         path = path_of(area, at)
         try:
             result = await self._compare_path(path, wanted)
             tally.change_count += result.changed
             tally.deleted_count += result.deleted
-            if at.endswith("/") and area.recursive and self._is_unlisted(path):
+            has_returned = was_missing and result.compares_children
+            if at.endswith("/") and area.recursive and (has_returned or self._is_unlisted(path)):
                 await self.compare(path, wanted, tally, recursive=True)
         except (NotLeader, Busy):
             raise
