@@ -16,7 +16,7 @@ from tests.peer import official
 from tests.peer.shells import OfficialShells
 from tests.scale import rounds
 
-pytestmark = [pytest.mark.e2e, pytest.mark.java]
+pytestmark = [pytest.mark.e2e, pytest.mark.java, pytest.mark.full]
 
 FILES = rounds("PYALLUXIO_BACKUP_FILES", 300)
 FILES_IN_DIRECTORY = 50

@@ -241,6 +241,7 @@ SLOW = {
 }
 
 
+@pytest.mark.full
 async def test_members_killed_while_they_copy_their_state_lose_nothing(tmp_path: Path) -> None:
     """The power fails while a snapshot is taken, fetched, or put into place: half of one is never used."""
     if not IS_SMALL:

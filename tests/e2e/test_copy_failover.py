@@ -17,7 +17,7 @@ from tests.e2e.test_load_failover import stop
 from tests.scale import IS_FULL
 from tests.waiting import until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
 FILES = 400 if IS_FULL else 150
 SEED = 7

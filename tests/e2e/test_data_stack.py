@@ -32,6 +32,7 @@ PRINTED = {
     "numpy_arrays": "45\n[0 1 2]\n",
     "pytorch_loader": "fork 32640\nspawn 32640\n",
 }
+SLOW_TO_IMPORT = ("dask_tables", "huggingface_datasets")
 
 
 @pytest.fixture(scope="module", params=either.KINDS)
@@ -64,7 +65,9 @@ def python(conf: Path, *words: str | Path, timeout_s: float = TIMEOUT_S) -> str:
     return done.stdout
 
 
-@pytest.mark.parametrize("name", PRINTED)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.full) if name in SLOW_TO_IMPORT else name for name in PRINTED]
+)
 def test_example(conf: Path, name: str) -> None:
     """The first program that people copy must work, the second time as well."""
     if name == "pytorch_loader" and find_spec("torch") is None:

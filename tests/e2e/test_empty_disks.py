@@ -31,6 +31,7 @@ def wipe(master: ServerProcess) -> None:
         shutil.rmtree(master.properties[key])
 
 
+@pytest.mark.full
 async def test_every_disk_is_lost_once_under_writers(tmp_path: Path) -> None:
     """Disks are replaced one after the other in a running cluster: in the end none of the first ones is left."""
     acknowledged: list[str] = []

@@ -64,6 +64,7 @@ def test_every_row_is_there_with_a_check() -> None:
     assert not missing
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"row {row.number} {row.title}")
 def test_row(telling: Telling, row: Row) -> None:
     try:

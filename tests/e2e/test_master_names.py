@@ -42,6 +42,7 @@ def spawn(members: Members, number: int, respelt: Sequence[int]) -> ServerProces
     return master
 
 
+@pytest.mark.full
 async def test_names_change_from_one_start_to_the_next(members: Members) -> None:
     """An operator puts full names into the properties, and restarts one master after the other, as in the guide."""
     for number in (1, 2, 3):

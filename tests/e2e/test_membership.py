@@ -243,6 +243,7 @@ async def _life(members: Members) -> None:
     assert set(before) <= set(trees[0]) | {each for each in before if each[0] == "/"}
 
 
+@pytest.mark.full
 def test_a_master_that_no_one_lets_in(tmp_path: Path) -> None:
     """Only its own list is right, and its user is not a superuser: it would stay a standby, and look healthy."""
     members = Members(tmp_path / "cluster", 3)

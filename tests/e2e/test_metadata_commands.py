@@ -24,7 +24,7 @@ from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-OFFICIAL = pytest.param("official", marks=pytest.mark.java)
+OFFICIAL = pytest.param("official", marks=[pytest.mark.java, pytest.mark.full])
 Shell = Callable[..., tuple[bool, str]]
 
 
@@ -158,6 +158,7 @@ def test_marking_a_directory_does_what_it_prints(served: Cluster, folder: Path, 
     assert 'Expected true or false, not "yes".' in ours("syncDirNextTime", "yes", path)[1]
 
 
+@pytest.mark.full
 @pytest.mark.java
 def test_the_official_mark_is_that_of_2_9(served: Cluster, folder: Path, shells: OfficialShells) -> None:
     path = f"/{folder.name}"

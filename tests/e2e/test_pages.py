@@ -111,6 +111,7 @@ async def test_somebody_lets_another_master_lead(masters: Quorum, driver: str) -
     window.close()
 
 
+@pytest.mark.full
 async def test_a_page_follows_the_failover(masters: Quorum, driver: str) -> None:
     """Pages that are open while the leader dies must not keep showing the old state."""
     leader = await masters.leader()

@@ -188,6 +188,7 @@ def test_the_namespace(fs: pyalluxio.FileSystem, folder: str, cluster: OfficialM
     assert [worker.state for worker in fs.workers()] == ["ACTIVE"]
 
 
+@pytest.mark.full
 def test_the_command_line(cluster: OfficialMaster, tmp_path: Path) -> None:
     """The words of the official shell on an official cluster."""
     source = tmp_path / "file"

@@ -120,7 +120,7 @@ def test_runner_passes_with_every_type(
     ("write_type", "short_circuit"),
     [
         ("MUST_CACHE", "false"),
-        ("CACHE_THROUGH", "true"),
+        pytest.param("CACHE_THROUGH", "true", marks=pytest.mark.full),
         pytest.param("MUST_CACHE", "true", marks=pytest.mark.full),
         pytest.param("THROUGH", "false", marks=pytest.mark.full),
         pytest.param("CACHE_THROUGH", "false", marks=pytest.mark.full),

@@ -61,6 +61,7 @@ def values(report: dict[str, Any]) -> dict[str, set[str]]:
     return {value["value"]: set(value["servers"]) for each in differences for value in each["values"]}
 
 
+@pytest.mark.full
 @pytest.mark.java
 def test_the_official_shell_reads_the_same(masters: Quorum, around: Cluster, shells: OfficialShells) -> None:
     """Monitoring that was written for 2.9 cuts columns out of these."""

@@ -116,7 +116,10 @@ async def until_reported(masters: Quorum, text: str) -> None:
     await until_answered(is_reported, 120, f"{text!r} in `quorum info`")
 
 
-async def test_from_the_first_release_and_back_and_forward(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "goes_back", [False, pytest.param(True, marks=pytest.mark.full)], ids=["at once", "back first"]
+)
+async def test_from_the_first_release(tmp_path: Path, goes_back: bool) -> None:
     """An upgrade without an interruption, which can be undone until the documented point."""
     old = source_of(RELEASED, tmp_path / "released")
     with quorum.running(tmp_path / "masters", source=old) as masters:
@@ -126,18 +129,9 @@ async def test_from_the_first_release_and_back_and_forward(tmp_path: Path) -> No
             async with await AsyncFileSystem.connect(properties=masters.client) as fs:
                 job = Job(fs)
                 await job.prepare()
-                await replace_all(masters, workers, None, "1h", job)
-                await until_reported(masters, f"Feature level 0. It rises to {HIGHEST} in ")
-
-                # One master back; in `make full` all processes.
-                behind = await standby(masters)
-                async with job.goes_on():
-                    await replace(masters, behind, old, "")
-                await until_reported(masters, f"{journal_address(behind)} supports only 0")
-                if IS_FULL:
-                    await replace_all(masters, workers, old, "", job)
-
-                await replace_all(masters, workers if IS_FULL else (), None, "1s", job)
+                if goes_back:
+                    await there_and_back(masters, workers, old, job)
+                await replace_all(masters, workers, None, "1s", job)
                 await until_reported(masters, f"Feature level {HIGHEST}.")
                 async with job.goes_on():
                     pass
@@ -149,6 +143,17 @@ async def test_from_the_first_release_and_back_and_forward(tmp_path: Path) -> No
                 print(f"--- {worker.home.name}\n{worker.last_words(30)}")
                 if worker.is_running:
                     worker.stop()
+
+
+async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old: Path, job: Job) -> None:
+    """Upgrade all processes and keep the feature level; then one master returns, and then all do."""
+    await replace_all(masters, workers, None, "1h", job)
+    await until_reported(masters, f"Feature level 0. It rises to {HIGHEST} in ")
+    behind = await standby(masters)
+    async with job.goes_on():
+        await replace(masters, behind, old, "")
+    await until_reported(masters, f"{journal_address(behind)} supports only 0")
+    await replace_all(masters, workers, old, "", job)
 
 
 async def too_late(masters: Quorum, old: Path) -> None:

@@ -18,7 +18,7 @@ from pyalluxio.client import AsyncFileSystem
 from tests.fake_ssh import FakeSsh
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = [pytest.mark.e2e, pytest.mark.full]
 
 PROGRAM = Path(__file__).resolve().parents[2] / "bin/alluxio"
 MASTER, WORKERS = "127.0.0.2", ("127.0.0.3", "127.0.0.4")

@@ -103,6 +103,7 @@ def test_polars_and_pyarrow(endpoint: Proxy) -> None:
     assert [info.path for info in arrow.get_file_info(FileSelector("tables"))] == ["tables/moved"]
 
 
+@pytest.mark.full
 def test_boto3_over_tls(tmp_path: Path) -> None:
     """There it sends its checksum after the body. Its signature counts in place of a client certificate."""
     (tmp_path / "pki").mkdir()

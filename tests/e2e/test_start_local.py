@@ -235,6 +235,7 @@ def test_a_standby_without_a_leader_is_not_healthy(tmp_path: Path) -> None:
         wait_until(is_told, TIMEOUT_S, "a standby that says why it is of no use")
 
 
+@pytest.mark.full
 def test_a_removed_master_keeps_no_one_from_starting(tmp_path: Path) -> None:
     """Without its worker the cluster was of no use, and no start ever brought it back."""
     folder = tmp_path / "cluster"

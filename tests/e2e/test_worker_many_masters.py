@@ -41,7 +41,9 @@ def knows_all(worker: ServerProcess, count: int) -> Callable[[], bool]:
     return known
 
 
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP], ids=["killed", "paused"])
+@pytest.mark.parametrize(
+    "how", [signal.SIGKILL, pytest.param(signal.SIGSTOP, marks=pytest.mark.full)], ids=["killed", "paused"]
+)
 async def test_the_next_leader_knows_every_block(tmp_path: Path, how: signal.Signals) -> None:
     """Files that are in memory only must be readable at once, and stay; a safe mode would refuse for five seconds."""
     with quorum.running(tmp_path / "masters") as masters:

@@ -69,6 +69,7 @@ def name_of(worker: ServerProcess) -> str:
     return f"{HOST}:{worker.properties['alluxio.worker.web.port']}"
 
 
+@pytest.mark.full
 async def test_a_worker_that_goes_is_reported_as_lost_by_every_leader(tmp_path: Path) -> None:
     """`info report` is where an operator looks first; a dead worker that counts as live hides the trouble."""
     with cluster_of(tmp_path, 2) as (masters, around):
