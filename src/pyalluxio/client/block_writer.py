@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -78,19 +79,11 @@ class RemoteWriter:
     async def write(self, data: memoryview) -> None:
         """Send bytes; returns once flow control has taken them."""
         size, self._source_id = self._limits.chunk_bytes, None
-        try:
-            async with asyncio.timeout(self._limits.data_timeout_s):
-                for start in range(0, len(data), size):
-                    part = data[start : start + size]
-                    await self._stream.write(frames.write_request(part))
-                    self.position += len(part)
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        except TimeoutError:
-            self._stream.cancel()
-            raise DeadlineExceeded(
-                f"The worker took no data for {self._limits.data_timeout_s:g} s at byte {self.position}."
-            ) from None
+        async with self._sending():
+            for start in range(0, len(data), size):
+                part = data[start : start + size]
+                await self._stream.write(frames.write_request(part))
+                self.position += len(part)
 
     async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
         """Append bytes that are also at `offset` in an unfinished block of this worker, which reads them from there.
@@ -106,14 +99,20 @@ class RemoteWriter:
             flush=waits,
             fromBlock=block_worker_pb2.Block(block_id=block_id, offset_in_file=offset, length=len(data)),
         )
+        async with self._sending():
+            await self._stream.write(block_worker_pb2.WriteRequest(command=command))
+            if waits:
+                self._confirmed = await self._written_to()
+        if waits and self._confirmed != end:
+            await self.write(data)
+        else:
+            self._source_id, self.position = block_id, end
+
+    @asynccontextmanager
+    async def _sending(self) -> AsyncIterator[None]:
         try:
             async with asyncio.timeout(self._limits.data_timeout_s):
-                await self._stream.write(block_worker_pb2.WriteRequest(command=command))
-                if waits:
-                    reply = await self._stream.read()
-                    if reply is None:
-                        raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
-                    self._confirmed = reply.offset
+                yield
         except AlluxioError as error:
             raise _not_cancelled(error) from error
         except TimeoutError:
@@ -121,10 +120,13 @@ class RemoteWriter:
             raise DeadlineExceeded(
                 f"The worker took no data for {self._limits.data_timeout_s:g} s at byte {self.position}."
             ) from None
-        if waits and self._confirmed != end:
-            await self.write(data)
-        else:
-            self._source_id, self.position = block_id, end
+
+    async def _written_to(self) -> int:
+        """Return the position in the worker's next reply."""
+        reply = await self._stream.read()
+        if reply is None:
+            raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
+        return int(reply.offset)
 
     async def flush(self) -> None:
         """Wait until the worker has written everything sent so far."""
@@ -136,12 +138,8 @@ class RemoteWriter:
         try:
             async with asyncio.timeout(self._limits.flush_timeout_s):
                 await self._stream.write(block_worker_pb2.WriteRequest(command=command))
-                while True:
-                    reply = await self._stream.read()
-                    if reply is None:
-                        raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
-                    if reply.offset == self.position:
-                        return
+                while await self._written_to() != self.position:
+                    pass
         except AlluxioError as error:
             raise _not_cancelled(error) from error
         except TimeoutError:

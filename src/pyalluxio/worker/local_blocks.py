@@ -263,7 +263,7 @@ class LocalBlocks:
         return block is not None and self._disks[block.location].is_in_memory
 
     def open_unfinished(self, block_id: BlockId) -> int | None:
-        """Return a descriptor to read such a block, which the caller closes; None if there is no such file."""
+        """Open an unfinished block in memory for reading; the caller closes it. None if there is no such block."""
         block = self.store.temporary(block_id)
         if block is None or not self.is_unfinished_in_memory(block_id):
             return None
