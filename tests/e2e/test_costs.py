@@ -90,6 +90,12 @@ def test_masters_use_direct_links(served: Cluster) -> None:
     [
         pytest.param(lambda fs, n: fs.create_directory(f"/d{n}"), 1, "CreateDirectory", id="mkdir"),
         pytest.param(lambda fs, n: fs.write_bytes(f"/f{n}", b"x"), 2, "CreateFile PutBlock CompleteFile", id="write"),
+        pytest.param(
+            lambda fs, n: fs.write_bytes(f"/t{n}", b"x", write_type="CACHE_THROUGH"),
+            3,
+            "CreateFile gRPC:WriteBlock PutBlock CompleteFile",
+            id="write through",
+        ),
         pytest.param(lambda fs, n: fs.read_bytes("/small"), 0, "GetStatus", id="read"),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),

@@ -592,7 +592,7 @@ class PathCalls:
         avoid:       workers that must not store any of it.
         overwrite:   an existing file stays readable until the new one is complete.
         hidden:      the path does not exist until the file is complete. Official masters do not support this.
-        length_bytes:  exactly so many will be written; a small file then needs half as many commits.
+        length_bytes:  exactly so many will be written; a small file then needs two commits fewer.
         linked:      the content will come from `link`; needs `length_bytes`.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
         """

@@ -8,19 +8,22 @@ import pytest
 
 from pyalluxio.errors import FileDoesNotExist, NotLeader
 from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
+from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
 from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
 from tests.unit.master.master_harness import Disk, Harness
 
 
-async def create(cluster: Harness, operation: int, length_bytes: int = 5) -> Any:
+async def create(
+    cluster: Harness, operation: int, length_bytes: int = 5, write_type: str = "MUST_CACHE", path: str = "/f"
+) -> Any:
     options = messages.CreateFilePOptions(
-        blockSizeBytes=10, replicationMax=-1, writeType="MUST_CACHE", lengthBytes=length_bytes
+        blockSizeBytes=10, replicationMax=-1, writeType=write_type, lengthBytes=length_bytes, recursive=True
     )
     options.commonOptions.operationId.mostSignificantBits = operation
     options.commonOptions.operationId.leastSignificantBits = operation
-    return await cluster.call("create_file", messages.CreateFilePRequest(path="/f", options=options))
+    return await cluster.call("create_file", messages.CreateFilePRequest(path=path, options=options))
 
 
 async def test_a_repeated_call_gets_its_own_block_and_never_another() -> None:
@@ -35,6 +38,22 @@ async def test_a_repeated_call_gets_its_own_block_and_never_another() -> None:
         assert cluster.master.block_master.metadata.block_length(block_id) is None
         assert (await create(cluster, 2)).onlyBlockId not in (0, block_id)
         assert not (await create(cluster, 1)).HasField("onlyBlockId")
+    disk.check()
+
+
+@pytest.mark.parametrize("is_foreseen", [True, False])
+async def test_a_file_that_is_written_through_needs_its_folder_first(
+    monkeypatch: pytest.MonkeyPatch, is_foreseen: bool
+) -> None:
+    """With its block at once, it would be acknowledged in a folder that the under storage does not have."""
+    if not is_foreseen:  # as if the folder were deleted right after the check
+        monkeypatch.setattr(FileSystemMasterClientService, "_needs_storage", lambda *_: False)
+    disk = Disk()
+    async with disk.master() as cluster:
+        assert not (await create(cluster, 1, 5, "CACHE_THROUGH", "/d/first")).HasField("onlyBlockId")
+        assert await disk.ufs.status("/data/d") is not None
+        assert (await create(cluster, 2, 5, "CACHE_THROUGH", "/d/second")).HasField("onlyBlockId")
+        assert not (await create(cluster, 3, 5, "THROUGH", "/d/uncached")).HasField("onlyBlockId")
     disk.check()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -22,6 +23,8 @@ from pyalluxio.master.ops import complete_file, create_file, create_small_file, 
 from pyalluxio.master.ops.changes import Operation, Planned, may_need_storage
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
+from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.call_ids import call_id
@@ -88,12 +91,19 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
         """Create a file; return its status, and its first block if it has got its blocks."""
         length_bytes = options.lengthBytes
-        if not length_bytes or may_need_storage(wanted):
-            return await self._master.change(user, wanted), None
-        run = partial(
-            create_small_file.run, request=wanted, length_bytes=length_bytes, all_blocks=options.withAllBlocks
-        )
-        return await self._master.write(user, run, (wanted.path,))
+        if length_bytes and wanted.write_type is not WriteType.THROUGH and not self._needs_storage(user, wanted):
+            run = partial(
+                create_small_file.run, request=wanted, length_bytes=length_bytes, all_blocks=options.withAllBlocks
+            )
+            with suppress(StalePlan):  # it does need the storage by now
+                return await self._master.write(user, run, (wanted.path,))
+        return await self._master.change(user, wanted), None
+
+    def _needs_storage(self, user: str, wanted: CreateFileRequest) -> bool:
+        if not may_need_storage(wanted):
+            return False
+        with self._master.view(user) as context:
+            return bool(create_file.plan(context, wanted))
 
     async def _create_beside(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
         """Create a file without changing an existing one at its path; the status has the path where it was created."""
