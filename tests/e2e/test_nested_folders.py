@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.errors import AlluxioError
 from tests.e2e import cluster
 from tests.e2e.own_mounts import call, mount, needs_mounts
 
@@ -134,3 +135,31 @@ def test_a_mount_is_not_missed_where_only_its_files_have_moved(tmp_path: Path) -
 def test_folders_move_to_other_file_systems_as_a_whole_or_not(tmp_path: Path) -> None:
     """A full target was reported as a list of temporary names, and a moved link left its copy behind."""
     call(move, tmp_path)
+
+
+def write_through_a_link(folder: Path) -> None:
+    """Write through a link to a second mount of the same disk: with that mount, without it, and with it again."""
+    root, share, mount_point = folder / "disk", folder / "share", folder / "nas"
+    for made in (root, share, mount_point):
+        made.mkdir()
+    (root / "link").symlink_to(mount_point)
+    bind = ["mount", "--bind", str(share), str(mount_point)]
+    subprocess.run(bind, check=True, timeout=10)
+    master = {"alluxio.master.mount.table.root.ufs": str(root), "alluxio.master.worker.connect.wait.time": "0s"}
+    with cluster.running(folder / "cluster", master=master) as running, running.file_system(**THROUGH) as fs:
+        fs.write_bytes("/link/f", b"first")
+        subprocess.run(["umount", str(mount_point)], check=True, timeout=10)
+        for name in ("f", "new"):
+            with pytest.raises(AlluxioError, match=f"nothing is mounted at {mount_point}"):
+                fs.write_bytes(f"/link/{name}", b"second", overwrite=True)
+        assert [info.name for info in fs.list_status("/link", sync_interval_ms=0)] == ["f"]
+        assert list(mount_point.iterdir()) == []
+        subprocess.run(bind, check=True, timeout=10)
+        fs.write_bytes("/link/f", b"third", overwrite=True)
+        assert (share / "f").read_bytes() == b"third"
+
+
+@needs_mounts
+def test_a_mount_behind_a_link_is_missed(tmp_path: Path) -> None:
+    """An overwrite was acknowledged, and the old content was back with the mount."""
+    call(write_through_a_link, tmp_path)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.ufs import host_mounts
-from pyalluxio.ufs.host_mounts import HostMount, mount_point_of
+from pyalluxio.ufs.host_mounts import HostMount, is_same_mount
 
 
 def test_the_table_of_mounts_is_read_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -28,4 +28,5 @@ def test_the_table_of_mounts_is_read_once(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(host_mounts, "READ_AGAIN_S", -1.0)
     assert host_mounts.mount_points() is host_mounts.mount_points(), "what has not changed is looked at again"
     assert reads == 4
-    assert [mount_point_of(path) for path in ("/data", "/data/x/y", "/database")] == ["/data", "/data", "/"]
+    assert [is_same_mount(path, "/data") for path in ("/data", "/data/x/y", "/database")] == [True, True, False]
+    assert is_same_mount("/database", "/")

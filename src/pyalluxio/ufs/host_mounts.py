@@ -99,8 +99,12 @@ def mount_points() -> Mapping[str, str]:
     return _mount_points.kinds()
 
 
-def mount_point_of(path: str) -> str:
-    """Return the mount point that contains a path; links in it are not followed."""
+def is_same_mount(path: str, other: str) -> bool:
+    """Return whether two paths lead into one mount; two bind mounts of one disk are different ones."""
+    return _mount_point_of(os.path.realpath(path)) == _mount_point_of(os.path.realpath(other))
+
+
+def _mount_point_of(path: str) -> str:
     kinds = mount_points()
     while path not in kinds and path != "/":
         path = parent(path)

@@ -42,7 +42,7 @@ from pyalluxio.path import is_temporary
 from pyalluxio.ufs import local_deletes
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.cross_device import move_directory, move_file
-from pyalluxio.ufs.host_mounts import mount_point_of
+from pyalluxio.ufs.host_mounts import is_same_mount
 from pyalluxio.ufs.inherited_group import group_id_given, group_to_set, is_first_group, may_keep_bit
 from pyalluxio.ufs.interface import (
     DEFAULT_DIRECTORY,
@@ -685,7 +685,7 @@ def _can_move(source: str, path: str, root: str) -> bool:
             return False
         _make_directory(folder, DEFAULT_DIRECTORY, root)
         is_one_device = os.stat(folder).st_dev == found.st_dev
-        return is_one_device and os.access(folder, os.W_OK | os.X_OK) and mount_point_of(folder) == mount_point_of(path)
+        return is_one_device and os.access(folder, os.W_OK | os.X_OK) and is_same_mount(folder, target)
     except (OSError, AlreadyExists):
         return False
 

@@ -2,7 +2,7 @@
 
 Without this, a file below a missing mount would be written to the folder that the mount hides, and stored files would
 look deleted. The kernel reports changes of its mount table; until then a path only needs the system call for that
-check.
+check, and on a host with further mounts a look for links. A mount outside the folder counts once a link has led to it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from threading import RLock
 
 from msgspec import Struct
 
-from pyalluxio.path import is_below, parent
+from pyalluxio.path import has_prefix, is_below, parent
 from pyalluxio.ufs.host_mounts import mount_points
 from pyalluxio.ufs.known_folder import number_of
 
@@ -62,7 +62,7 @@ class NestedMounts:
     """
 
     def __init__(self, root: str, known: Iterable[KnownMount] = ()) -> None:
-        self._root = root
+        self._root = self._real_root = root
         self._lock = RLock()
         self._table: Mapping[str, str] | None = None
         self._known: dict[str, KnownMount] = {}
@@ -76,7 +76,7 @@ class NestedMounts:
         """Add mounts that other hosts know."""
         with self._lock:
             for mount in mounts:
-                if is_below(mount.path, self._root) and not self._is_used(mount.path):
+                if not has_prefix(self._root, mount.path) and not self._is_used(mount.path):
                     self._learn(mount)
             self._update_away()
 
@@ -99,7 +99,7 @@ class NestedMounts:
             return tuple(self._known.values())
 
     def is_settled(self, paths: Iterable[str]) -> bool:
-        """Return whether all mounts for these paths are present, and recorded as used."""
+        """Return whether all mounts for these paths are present, and recorded as used. Blocks."""
         self._follow()
         if not self._away and not self._new:
             return True
@@ -113,9 +113,10 @@ class NestedMounts:
         Raises:   OSError: a file system does not answer.
         """
         self._follow()
-        needed = [self._away[at] for at in self._upwards(path) if at in self._away]
+        away = self._away
+        needed = [away[at] for at in self._upwards(path) if at in away] if away else []
         if is_whole:
-            needed += [mount for at, mount in self._away.items() if is_below(at, path)]
+            needed += [mount for at, mount in away.items() if is_below(at, path)]
         for mount in sorted(needed, key=lambda it: len(it.path)):
             if self._is_missing(mount):
                 return mount
@@ -187,10 +188,26 @@ class NestedMounts:
     # --- parts -----------------------------------------------------------------------------------------------------
 
     def _upwards(self, path: str) -> Iterator[str]:
-        """Return a path and the folders above it, up to, but not including, the root of this storage."""
-        while is_below(path, self._root):
-            yield path
-            path = parent(path)
+        """Yield a path and the folders above it, without the root; if it has a link, also those of its target.
+
+        Outside the root they end at the first mount, since hosts may mount the same files at different depths.
+        """
+        has_link, at = False, path
+        while is_below(at, self._root):
+            yield at
+            has_link, at = has_link or os.path.islink(at), parent(at)  # noqa: PTH114
+        at = self._name_of(os.path.realpath(path)) if has_link else at
+        while not has_prefix(self._root, at):
+            yield at
+            if at in self._mounted and not is_below(at, self._root):
+                return
+            at = parent(at)
+
+    def _name_of(self, real: str) -> str:
+        """Return how a path without links is known here; the root itself may have links in its name."""
+        if not has_prefix(real, self._real_root):
+            return real
+        return self._root.rstrip("/") + real[len(self._real_root.rstrip("/")) :] or "/"
 
     def _follow(self) -> None:
         """Read the mount table if it has changed."""
@@ -201,17 +218,17 @@ class NestedMounts:
         with self._lock:
             if table is self._table:
                 return
-            length = len(real.rstrip("/"))
+            self._real_root = real
             mounted = {
-                self._root.rstrip("/") + point[length:]: kind
+                self._name_of(point): kind
                 for point, kind in table.items()
-                if kind != "autofs" and is_below(point, real)
+                if kind != "autofs" and not has_prefix(real, point)
             }
             lasting = {at: kind for at, kind in mounted.items() if kind not in _PASSING}
             self._new = {at: kind for at, kind in lasting.items() if at in self._new or at not in self._mounted}
             self._mounted = mounted
             for at, kind in lasting.items():
-                if at not in self._known:
+                if at not in self._known and is_below(at, self._root):
                     self._learn(KnownMount(at, 0, kind))
             self._update_away()
             self._table = table

@@ -110,6 +110,46 @@ async def test_only_what_lies_below_a_missing_mount_is_refused(host: Host, resta
     assert await names(folder, "a/share") == ["f", "g", "h"]
 
 
+@pytest.mark.parametrize("restarted", [False, True], ids=["running", "started without the mount"])
+@pytest.mark.parametrize("target", ["nas", "nas/folder", "disk/a/share"])
+async def test_a_link_leads_to_a_missing_mount(host: Host, target: str, restarted: bool) -> None:
+    """Writes went to the folder below the mount point, and stored files behind the link counted as deleted."""
+    nas = host.root.with_name("nas")
+    nas.mkdir()
+    (host.aside / "nas/folder").mkdir(parents=True)
+    host.mount(mount_point=nas)
+    mount_point = nas if target.startswith("nas") else host.share
+    (host.root / "link").symlink_to(f"../{target}")
+    folder = host.open()
+    await write(folder, "link/stored")
+    host.unmount(mount_point)
+    folder = host.open() if restarted else folder
+    link = f"{folder.root}/link"
+    for call in (write(folder, "link/h"), folder.status(link), folder.status(f"{link}/stored"), folder.list(link)):
+        with pytest.raises(UfsError, match=f"nothing is mounted at {mount_point}, "):
+            await call
+    assert list(mount_point.iterdir()) == []
+    await write(folder, "later")
+    host.mount(mount_point=mount_point)
+    assert "stored" in await names(folder, "link")
+    host.unmount(mount_point)
+    (host.root / "link").unlink()
+    (host.root / "link").symlink_to("a")
+    await write(folder, "link/elsewhere")
+
+
+async def test_a_link_to_a_share_that_another_host_has_on_a_larger_disk(host: Host) -> None:
+    """The file server's own mount point is above the folder that it shares, and no other host has it."""
+    share = host.root.with_name("export") / "data"
+    share.mkdir(parents=True)
+    (host.root / "link").symlink_to(share)
+    host.journaled = (KnownMount(str(share.parent), 2, "xfs"),)
+    with pytest.raises(UfsError, match="nothing is mounted"):
+        await write(host.open(), "link/f")
+    host.table = {**host.table, str(share): "nfs4"}
+    await write(host.open(), "link/f")
+
+
 async def test_a_missing_mount_point_is_not_deleted(host: Host) -> None:
     """Programs remove the folder when they unmount; the files in the share are there all the same."""
     folder = host.open()
