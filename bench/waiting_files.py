@@ -1,6 +1,6 @@
 """How long the leading master's event loop stops while very many files wait to be persisted.
 
-    python bench/waiting_files.py [--files 1000000] [--locks 9900] [--workers 4] [--seconds 30] [--show 12]
+    python bench/waiting_files.py [--files 1000000] [--locks 10000] [--workers 4] [--seconds 30] [--show 12]
 
 One master in this process on a real LMDB, whose state is made directly: `--files` complete files that wait to be
 persisted, their blocks on the first worker, the under storage unavailable. `--locks` paths are locked. The workers
@@ -270,7 +270,7 @@ async def measure(arguments: argparse.Namespace, folder: Path) -> int:
 def main() -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--files", type=int, default=1_000_000)
-    parser.add_argument("--locks", type=int, default=9_900)
+    parser.add_argument("--locks", type=int, default=10_000)
     parser.add_argument("--workers", type=int, default=4)
     parser.add_argument("--seconds", type=float, default=30)
     parser.add_argument("--show", type=int, default=12)
