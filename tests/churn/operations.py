@@ -46,9 +46,16 @@ async def _write(place: Place, pause: int = 0, overwrite: bool = True) -> None:
     version = place.new_version(path, write_type)
     data = content(version, place.versions[version].length)
 
+    length = place.rng.choice((None, len(data)))  # a small file of known length gets its block when it is created
+
     async def work() -> None:
         async with await fs.create_file(
-            path, overwrite=overwrite, recursive=True, write_type=write_type, block_size_bytes=BLOCK_SIZE
+            path,
+            overwrite=overwrite,
+            recursive=True,
+            write_type=write_type,
+            block_size_bytes=BLOCK_SIZE,
+            length_bytes=length,
         ) as file:
             if pause:
                 await file.write(data[: len(data) // 2])
