@@ -121,22 +121,24 @@ def test_commits_and_round_trips(
     assert per_call(sent) == Counter(requests.split())
 
 
-def test_completing_an_upload_takes_no_commit_for_each_part(served: Cluster, fs: FileSystem, tmp_path: Path) -> None:
-    """An upload may have 10,000 parts. Its object is created, completed and renamed; then the parts are deleted."""
+@pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH"])
+def test_one_commit_completes_an_upload(served: Cluster, fs: FileSystem, tmp_path: Path, write_type: str) -> None:
+    """An upload may have 10,000 parts. A second commit deletes them afterwards; the object does not depend on it."""
     properties = {
         "alluxio.proxy.s3.complete.multipart.upload.min.part.size": "1",
-        "alluxio.proxy.s3.writetype": "MUST_CACHE",
+        "alluxio.proxy.s3.writetype": write_type,
+        "alluxio.user.file.persistence.initial.wait.time": "1h",  # persisting has commits of its own
     }
     with proxy.running(tmp_path, served.client, properties=properties) as endpoint:
         s3, counts = endpoint.s3(), []
-        s3.create_bucket(Bucket="uploaded")
+        s3.create_bucket(Bucket=(bucket := write_type.lower().replace("_", "-")))
         for key in "abc":
-            named = upload(s3, "uploaded", key, {number: bytes([number]) for number in range(1, 21)})
+            named = upload(s3, bucket, key, {number: bytes([number]) for number in range(1, 21)})
             before = metric(served, "alluxio_journal_commit_seconds_count")
             s3.complete_multipart_upload(**named)
             counts.append(metric(served, "alluxio_journal_commit_seconds_count") - before)
-    assert fs.read_bytes("/uploaded/c") == bytes(range(1, 21))
-    assert min(counts) == 4
+    assert fs.read_bytes(f"/{bucket}/c") == bytes(range(1, 21))
+    assert min(counts) == 1 + 1
 
 
 def test_small_reads_from_another_host_need_no_stream(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:

@@ -545,15 +545,18 @@ class AsyncFileWriter:
             persistence_wait_ms=self._persistence_wait_ms,
             xattr=self._xattr,
         )
-        master = self._context.master
+        master, file = self._context.master, self._file
+        replacing = request_options.replace_file(file.options) if file.is_beside else None
+        if replacing is not None and file.options.withAllBlocks and self._persisted_within_s is None:
+            request_options.announce_rename(options, created.path, file.path, replacing)
         if not await master.complete_file(created.path, options) and self._xattr:
             wanted = request_options.set_attribute(self._settings.defaults, xattr=self._xattr)
             await master.set_attribute(created.path, wanted)
         if self._persisted_within_s is not None:
             self._may_be_stored = True
             await self._until_persisted(self._persisted_within_s)
-        if self._file.is_beside:
-            await self._replace()
+        if replacing is not None:
+            await self._replace(replacing)
 
     async def _until_persisted(self, timeout_s: float) -> None:
         """Poll the complete file, less often as time passes. Raises Unavailable: it is lost, or too late."""
@@ -566,10 +569,10 @@ class AsyncFileWriter:
                 raise Unavailable(f"{self._file.path} is discarded: it was not persisted in {waited_s:.0f} s ({why}).")
             await asyncio.sleep(min(max(waited_s / 10, POLL_S_MIN), POLL_S_MAX))
 
-    async def _replace(self) -> None:
+    async def _replace(self, options: Any) -> None:
         """Rename the complete file over the one that it replaces."""
         file, master = self._file, self._context.master
-        if await master.rename(file.created.path, file.path, request_options.replace_file(file.options)):
+        if await master.rename(file.created.path, file.path, options):
             return
         # Another kind of master leads by now, which has left the file the time to live of a temporary one.
         wanted = file.options.commonOptions

@@ -299,6 +299,11 @@ def replace_file(created_with: Any) -> Any:
     )
 
 
+def announce_rename(completing: Any, path: str, new_path: str, renaming: Any) -> None:
+    """Add the Rename that follows to the options of CompleteFile, so that one commit may do both."""
+    completing.nextRename.CopyFrom(pb.RenamePRequest(path=path, dstPath=new_path, options=renaming))
+
+
 def rename(defaults: Defaults) -> Any:
     """Return the options of Rename."""
     return pb.RenamePOptions(

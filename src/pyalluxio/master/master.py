@@ -71,8 +71,10 @@ COMPLETE_WAIT_S = 1.0
 class StoreBlockMetadata:
     """Block records of the committed state, for the block master."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, is_reserved: Callable[[int], bool]) -> None:
+        """is_reserved  whether the file with an id is yet to be created"""
         self._store = store
+        self._is_reserved = is_reserved
 
     def block_length(self, block_id: int) -> int | None:
         with self._store.read() as tx:
@@ -82,7 +84,12 @@ class StoreBlockMetadata:
         with self._store.read() as tx:
             return [block_id for block_id in block_ids if tx.get(BLOCKS, block_id) is None]
 
+    def is_reserved(self, block_id: int) -> bool:
+        return self._is_reserved(file_id_of_block(block_id))
+
     def is_orphan(self, block_id: int) -> bool:
+        if self.is_reserved(block_id):
+            return False
         with self._store.read() as tx:
             inode = tx.get(INODES, file_id_of_block(block_id))
         return inode is None or (inode.completed and block_id not in inode.block_ids)
@@ -138,6 +145,10 @@ class BlockPlaces:
     def drop(self, block_ids: Sequence[int]) -> None:
         self._blocks.registry.free_blocks(block_ids)
 
+    def adopt(self, block_ids: Sequence[int]) -> None:
+        for block_id in block_ids:
+            self._blocks.registry.unknown.forget(block_id)
+
 
 class Master:
     """The parts of one master on one event loop; `processes.master` gives it sockets, files and signals."""
@@ -177,7 +188,7 @@ class Master:
         )
         self.block_master = BlockMaster(
             BlockMasterOptions.of(conf),
-            metadata=StoreBlockMetadata(store),
+            metadata=StoreBlockMetadata(store, lambda file_id: self.file_system.reserved.protects(file_id)),
             journal=self,
             clock=clock,
             leads=lambda: self.file_system.is_serving,

@@ -39,6 +39,9 @@ class FakeMetadata:
     def unknown_blocks(self, block_ids: Sequence[int]) -> list[int]:
         return [block_id for block_id in block_ids if block_id not in self.lengths]
 
+    def is_reserved(self, block_id: int) -> bool:
+        return False
+
     def is_orphan(self, block_id: int) -> bool:
         return block_id in self.orphans
 

@@ -49,6 +49,9 @@ class BlockMetadata(Protocol):
     def unknown_blocks(self, block_ids: Sequence[int]) -> list[int]:
         """Return the unknown ones among the blocks; one read transaction for up to `SLICE_COUNT` ids."""
 
+    def is_reserved(self, block_id: int) -> bool:
+        """Return whether the block's file is yet to be created, by a commit that also records the block."""
+
     def is_orphan(self, block_id: int) -> bool:
         """Return whether the file that owns the block was deleted, or is complete without it."""
 

@@ -31,13 +31,26 @@ from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeCha
 from pyalluxio.master.namespace.access_times import AccessTimes
 from pyalluxio.master.namespace.folder_records import FolderRecords
 from pyalluxio.master.namespace.published_files import PublishedFiles
+from pyalluxio.master.namespace.reserved_files import ReservedFiles
 from pyalluxio.master.namespace.under_storages import UnderStorages
-from pyalluxio.master.ops import changes, checks, create_path, delete, intents, rename, set_attribute, write_through
+from pyalluxio.master.ops import (
+    changes,
+    checks,
+    create_path,
+    create_whole_file,
+    delete,
+    intents,
+    rename,
+    set_attribute,
+    write_through,
+)
 from pyalluxio.master.ops.changes import ChangeRequest, Planned
+from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import BlockLocation, Chunks, OpContext, OpSettings, ReadContext, in_batches
 from pyalluxio.master.ops.delete import DeletePlan, DeleteRequest, UfsOutcome
 from pyalluxio.master.ops.free import FreeResult
 from pyalluxio.master.ops.intents import Intent
+from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import IdAllocator
@@ -70,6 +83,9 @@ class Locations(Protocol):
     def drop(self, block_ids: Sequence[int]) -> None:
         """Make every worker remove its copies of these blocks."""
 
+    def adopt(self, block_ids: Sequence[int]) -> None:
+        """Note that blocks without a file have got one: from now on they count as lost if their copies vanish."""
+
 
 class FileSystemMaster:
     """Runs operations against the state and the under storages, on the leading master."""
@@ -95,6 +111,7 @@ class FileSystemMaster:
         self.groups = groups
         self.access_times = AccessTimes.of(conf)
         self.published = PublishedFiles(self._published_of)
+        self.reserved = ReservedFiles(clock)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
@@ -386,6 +403,27 @@ class FileSystemMaster:
         self._locations.drop(result.block_ids)
         if result.error is not None:
             raise result.error
+
+    async def create_reserved(
+        self, user: str, file_id: int, completion: CompleteFileRequest, move: RenameRequest | None
+    ) -> None:
+        """Create a file that has no inode yet; see `create_whole_file.run`."""
+
+        def run(context: OpContext) -> None:
+            if not context.is_done(completion.operation_id):
+                emit = partial(create_whole_file.run, context, completion=completion, move=move)
+                self.reserved.create(file_id, completion.path, user, emit)
+
+        await self.write(user, run, (completion.path, *(() if move is None else changes.paths_of(move))))
+        if (file := self.reserved.committed(file_id)) is not None:
+            self._locations.adopt(file.block_ids)
+
+    def give_up_reserved(self, file_id: int, path: str, user: str) -> bool:
+        """Free the blocks of a file that has no inode yet; False if there is no such file."""
+        file = self.reserved.give_up(file_id, path, user)
+        if file is not None:
+            self._locations.drop(file.block_ids)
+        return file is not None
 
     async def write_access_times(self, times_ms: Mapping[int, int]) -> None:
         """Write times of last access, in ms by inode id; a time never moves back."""

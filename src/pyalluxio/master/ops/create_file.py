@@ -114,7 +114,7 @@ def plan(context: ReadContext, request: CreateFileRequest) -> tuple[UfsStep, ...
     replaces_stored = existing is not None and older_version.is_stored(existing)
     if not (is_through or replaces_stored):
         return ()  # `run` does all further checks
-    found = _check(context, request)
+    found = check(context, request)
     steps: list[UfsStep] = list(create_path.parent_steps(context, found, request)) if is_through else []
     if existing is not None and replaces_stored:
         resolution = context.mounts.resolve(request.path)
@@ -123,8 +123,12 @@ def plan(context: ReadContext, request: CreateFileRequest) -> tuple[UfsStep, ...
     return tuple(steps)
 
 
-def run(context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS) -> FileInfo:
+def run(
+    context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS, *, file_id: int | None = None
+) -> FileInfo:
     """Create the file and return its status; if repeated with the same operation id, only return its status.
+
+    file_id  one that was reserved for it
 
     Raises:  FileAlreadyExists; FileDoesNotExist: a parent; InvalidPath; InvalidArgument: the block size; Internal: the
              replication numbers; AccessDenied; StalePlan.
@@ -132,7 +136,7 @@ def run(context: OpContext, request: CreateFileRequest, results: UfsResults = NO
     if context.is_done(request.operation_id):
         info: FileInfo = get_status.run(context, request.path)
         return info
-    found = _check(context, request)
+    found = check(context, request)
     create_path.check_results(context, found, request, results)
     existing = found.inode
     if existing is not None:
@@ -145,10 +149,11 @@ def run(context: OpContext, request: CreateFileRequest, results: UfsResults = NO
         create_path.persist_ancestors(context, found, results)
     create_path.touch_parent(context, found.deepest, request)
     parent = create_path.create_missing_parents(context, found, request, results)
-    return file_info(context, _add_file(context, parent, request), request.path)
+    return file_info(context, _add_file(context, parent, request, file_id), request.path)
 
 
-def _check(context: ReadContext, request: CreateFileRequest) -> Lookup:
+def check(context: ReadContext, request: CreateFileRequest) -> Lookup:
+    """Return what exists of the path if the file can be created there. Raises like `run`."""
     found = create_path.check(context, request)
     inode = found.inode
     if inode is not None and found.names:
@@ -191,11 +196,11 @@ def _check_storable(context: ReadContext, path: str) -> None:
         )
 
 
-def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest) -> Inode:
+def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest, file_id: int | None) -> Inode:
     now = context.now_ms
     owner, group = create_path.creator(context, parent)
     acl, _ = create_path.inherited_acl(parent, owner, group, request.mode)
-    inode_id = context.ids.file(context.tx, context.emit)
+    inode_id = context.ids.file(context.tx, context.emit) if file_id is None else file_id
     context.emit(
         InodeFileEntry(
             id=inode_id,

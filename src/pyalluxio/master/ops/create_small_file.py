@@ -22,23 +22,25 @@ BLOCKS_AT_ONCE_MAX = 10_000
 
 
 def run(
-    context: OpContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool = False
+    context: OpContext,
+    request: CreateFileRequest,
+    length_bytes: int,
+    *,
+    all_blocks: bool = False,
+    file_id: int | None = None,
 ) -> tuple[FileInfo, int | None]:
     """Create a file that needs nothing of the under storage; return its status, and its first block if it got any.
 
     Raises:  like `create_file.run`.
     """
     is_repeated = context.is_done(request.operation_id)
-    info = create_file.run(context, request)
-    length_max = BLOCKS_AT_ONCE_MAX * request.block_size_bytes if all_blocks else request.block_size_bytes - 1
-    if request.operation_id is None or not 0 < length_bytes <= length_max:
+    info = create_file.run(context, request, file_id=file_id)
+    if request.operation_id is None or not gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
         return info, None
     block = block_id(container_id(info.file_id), 0)
     with_block = operation_ids.with_block(request.operation_id, block)
     if is_repeated:  # the file at the path may be another writer's by now
         return info, block if context.is_done(with_block) else None
-    if not features.is_on(context.tx, features.Feature.SMALL_FILES):
-        return info, None
     lengths = block_lengths(length_bytes, request.block_size_bytes)
     if len(lengths) == 1:
         context.emit(NewBlockEntry(info.file_id))
@@ -49,6 +51,13 @@ def run(
     context.remember(with_block, info.file_id)
     context.remember(operation_ids.with_block(_MARK, block), info.file_id)
     return info, block
+
+
+def gets_blocks(context: ReadContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool) -> bool:
+    """Return whether a file of this length gets its blocks when it is created."""
+    length_max = BLOCKS_AT_ONCE_MAX * request.block_size_bytes if all_blocks else request.block_size_bytes - 1
+    fits = request.operation_id is not None and 0 < length_bytes <= length_max
+    return fits and features.is_on(context.tx, features.Feature.SMALL_FILES)
 
 
 def has_created(context: ReadContext, file_id: int) -> bool:

@@ -339,7 +339,9 @@ class BlockMasterWorkerService:
         self._blocks.check_leads()
         registry = self._blocks.registry
         self._blocks.check_registered(request.workerId)  # first: the journal must not get blocks of unknown workers
-        known = await self._record(request.blockId, request.length)
+        block_records.check_ids((request.blockId,))
+        is_reserved = self._blocks.metadata.is_reserved(request.blockId)
+        known = request.length if is_reserved else await self._record(request.blockId, request.length)
         if known != request.length:
             registry.refuse_block(request.workerId, request.blockId)
             raise FailedPrecondition(
@@ -353,6 +355,8 @@ class BlockMasterWorkerService:
             request.usedBytesOnTier,
             self._blocks.clock.now_ms(),
         )
+        if is_reserved:  # its file may never be created
+            registry.unknown.watch((request.blockId,), self._blocks.clock.now_ms())
         return pb.CommitBlockPResponse()
 
     async def commit_block_in_ufs(
@@ -366,7 +370,6 @@ class BlockMasterWorkerService:
 
     async def _record(self, block_id: int, length: int) -> int:
         """Record the length of a block, unless it is known; return the known length."""
-        block_records.check_ids((block_id,))
         known = self._blocks.metadata.block_length(block_id)
         if known is None or known == -1:
             await self._blocks.journal.commit_block(block_id, length)

@@ -19,10 +19,16 @@ from pyalluxio.master.namespace.renames import rename
 from pyalluxio.master.namespace.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.namespace.unlisted_files import UnlistedFiles
-from pyalluxio.master.ops import complete_file, create_file, create_small_file, get_new_block_id, hidden_files
+from pyalluxio.master.ops import (
+    complete_file,
+    create_file,
+    create_small_file,
+    create_whole_file,
+    get_new_block_id,
+    hidden_files,
+)
 from pyalluxio.master.ops.changes import Operation, Planned, may_need_storage
 from pyalluxio.master.ops.create_file import CreateFileRequest
-from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc import file_requests as requests
@@ -76,28 +82,48 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._unlisted.check_free(call.user, wanted)
         is_only_here = wanted.overwrite and await self._is_only_here(call.user, wanted)
         is_hidden = request.options.hiddenUntilComplete
-        if is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
+        is_linked = is_hidden and request.options.withAllBlocks
+        if is_linked and (reserved := await self._reserve(call.user, wanted, request.options.lengthBytes)):
+            info, block_id = reserved
+        elif is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
             info, block_id = await self._create_beside(call.user, wanted, request.options)
         else:
             info, block_id = await self._create(call.user, wanted, request.options)
         if wanted.overwrite and not is_only_here:
-            self._master.published.overwrite(info.file_id)
+            self._master.published.overwrite(info.fileId)
             if not wanted.write_type.is_through:
-                self._overwritten.look(wanted.path, info.file_id)
+                self._overwritten.look(wanted.path, info.fileId)
         self._writers.created(info.path, call)
         self._metadata.absent.forget(wanted.path)
-        return messages.CreateFilePResponse(fileInfo=file_info_message(info), knowsFileIds=True, onlyBlockId=block_id)
+        return messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id)
 
-    async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
-        """Create a file; return its status, and its first block if it has got its blocks."""
+    async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None]:
+        """Create a file; return the message of its status, and its first block if it has got its blocks."""
         length_bytes = options.lengthBytes
         if length_bytes and wanted.write_type is not WriteType.THROUGH and not self._needs_storage(user, wanted):
             run = partial(
                 create_small_file.run, request=wanted, length_bytes=length_bytes, all_blocks=options.withAllBlocks
             )
             with suppress(StalePlan):  # it does need the storage by now
-                return await self._master.write(user, run, (wanted.path,))
-        return await self._master.change(user, wanted), None
+                info, block_id = await self._master.write(user, run, (wanted.path,))
+                return file_info_message(info), block_id
+        return file_info_message(await self._master.change(user, wanted)), None
+
+    async def _reserve(self, user: str, wanted: CreateFileRequest, length_bytes: int) -> tuple[Any, int | None] | None:
+        """Answer like `_create_beside`, but leave the creation to CompleteFile; None if that is not possible."""
+        master = self._master
+        with master.view(user) as context:
+            if not (master.reserved.has_room() and create_whole_file.is_possible(context, wanted, length_bytes)):
+                return None
+            chosen = create_file.beside(context, wanted, secrets.randbits(64), renews=True, is_hidden=True)
+            ufs_path = context.mounts.resolve(chosen.path).ufs_path
+        fence = master.pipeline.fence()
+        file = await master.write(user, lambda context: create_whole_file.reserve(context, chosen, length_bytes))
+        master.reserved.add(file, user, fence)
+        info = messages.FileInfo(
+            fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
+        )
+        return info, file.block_ids[0]
 
     def _needs_storage(self, user: str, wanted: CreateFileRequest) -> bool:
         if not may_need_storage(wanted):
@@ -105,7 +131,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(user) as context:
             return bool(create_file.plan(context, wanted))
 
-    async def _create_beside(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[FileInfo, int | None]:
+    async def _create_beside(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None]:
         """Create a file without changing an existing one at its path; the status has the path where it was created."""
         operation_id, renews, is_hidden = wanted.operation_id, options.renewsWhileOpen, options.hiddenUntilComplete
         number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
@@ -179,7 +205,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)
-        await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
+        if wanted.file_id is not None and self._master.reserved.protects(wanted.file_id):
+            options = request.options
+            move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
+            await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
+            if move is not None and move.replaces_file:
+                self._overwritten.completed(move.new_path)
+        else:
+            await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
         return messages.CompleteFilePResponse(tookXattr=True) if wanted.xattr else messages.CompleteFilePResponse()
@@ -197,6 +230,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     async def remove(self, request: Any, call: Call) -> Any:
         wanted = requests.delete_request(request)
+        file_id = wanted.unfinished_id
+        if file_id is not None and self._master.give_up_reserved(file_id, wanted.path, call.user):
+            return messages.DeletePResponse()
         if not wanted.alluxio_only:
             await self._sync(request, wanted.path, Descendants.ALL if wanted.recursive else Descendants.ONE)
         await self._master.change(call.user, wanted)

@@ -64,7 +64,9 @@ class FileSystemMasterWorkerService:
             with self._master.view() as context:
                 for file_id in file_ids[start : start + JUDGED_AT_ONCE]:
                     inode = context.tx.get(INODES, file_id)
-                    if inode is None or inode.persistence_state == PERSISTED:
+                    if inode is None and self._master.reserved.protects(file_id):
+                        answer.unfinishedFileIds.append(file_id)
+                    elif inode is None or inode.persistence_state == PERSISTED:
                         answer.evictableFileIds.append(file_id)
                     elif not inode.completed:
                         answer.unfinishedFileIds.append(file_id)

@@ -212,7 +212,7 @@ class CompleteFilePResponse(_message.Message):
     def __init__(self, tookXattr: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
-    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr")
+    __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -226,13 +226,15 @@ class CompleteFilePOptions(_message.Message):
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
+    NEXTRENAME_FIELD_NUMBER: _ClassVar[int]
     ufsLength: int
     asyncPersistOptions: ScheduleAsyncPersistencePOptions
     commonOptions: FileSystemMasterCommonPOptions
     contentHash: str
     fileId: int
     xattr: _containers.ScalarMap[str, bytes]
-    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    nextRename: RenamePRequest
+    def __init__(self, ufsLength: _Optional[int] = ..., asyncPersistOptions: _Optional[_Union[ScheduleAsyncPersistencePOptions, _Mapping]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., contentHash: _Optional[str] = ..., fileId: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., nextRename: _Optional[_Union[RenamePRequest, _Mapping]] = ...) -> None: ...
 
 class CompleteFilePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -1,0 +1,81 @@
+"""Files that have an id and no journal entry yet, while workers link their blocks; see `ops.create_whole_file`.
+
+Until its commit, such a file has no inode, and its blocks would count as those of a deleted file.
+
+Rule 1: while a file is protected here, its blocks are neither evicted, freed nor journaled.
+Rule 2: it can only be created by the leadership that has protected it all the time. With another leader, the writer
+        gets NotFound and starts over.
+Rule 3: once its creation has begun, the protection ends only with the commit, or long after: a caller that gives up
+        cannot withdraw a proposed entry.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from pyalluxio.errors import FileDoesNotExist
+from pyalluxio.master.clock import Clock
+from pyalluxio.master.commit.confirmation import Fence
+from pyalluxio.master.ops.create_whole_file import ReservedFile
+
+FILES_MAX = 1000  # further ones are created at once, with a commit of their own
+USABLE_S = 600.0
+PROTECTED_S = 2 * USABLE_S
+
+
+class _Reservation(Struct):
+    file: ReservedFile
+    user: str
+    fence: Fence
+    began_s: float
+    is_taken: bool = False
+
+
+class ReservedFiles:
+    """The reservations of one master by file id, the oldest first."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._by_id: OrderedDict[int, _Reservation] = OrderedDict()
+
+    def has_room(self) -> bool:
+        while self._by_id and not self.protects(next(iter(self._by_id))):
+            self._by_id.popitem(last=False)
+        return len(self._by_id) < FILES_MAX
+
+    def add(self, file: ReservedFile, user: str, fence: Fence) -> None:
+        self._by_id[file.id] = _Reservation(file, user, fence, self._clock.monotonic_s())
+
+    def protects(self, file_id: int) -> bool:
+        """Return whether a file may still be created, so that its blocks must stay."""
+        found = self._by_id.get(file_id)
+        return found is not None and found.fence.holds() and self._clock.monotonic_s() - found.began_s < PROTECTED_S
+
+    def create(self, file_id: int, path: str, user: str, emit: Callable[[ReservedFile], None]) -> None:
+        """Let `emit` add a file to the current batch.
+
+        Raises:   FileDoesNotExist: this user has not reserved it, or not with this leader, or too long ago.
+        """
+        found = self._open(file_id, path, user)
+        if found is None or not found.fence.holds() or self._clock.monotonic_s() - found.began_s > USABLE_S:
+            raise FileDoesNotExist(f'File "{path}" was given up, or not completed in {USABLE_S:g} s: write it again.')
+        emit(found.file)
+        found.is_taken = True
+
+    def committed(self, file_id: int) -> ReservedFile | None:
+        """End the protection of a file whose inode is committed; None if it has ended already."""
+        found = self._by_id.pop(file_id, None)
+        return None if found is None else found.file
+
+    def give_up(self, file_id: int, path: str, user: str) -> ReservedFile | None:
+        """End a reservation and return its file; None if this user has no such one, or its creation has begun."""
+        return None if self._open(file_id, path, user) is None else self._by_id.pop(file_id).file
+
+    def _open(self, file_id: int, path: str, user: str) -> _Reservation | None:
+        found = self._by_id.get(file_id)
+        if found is None or found.is_taken or (found.file.request.path, found.user) != (path, user):
+            return None
+        return found
