@@ -46,7 +46,7 @@ class Locations:
     def in_safe_mode(self, now_ms: int) -> bool:
         return False
 
-    def adopt(self, block_ids: Sequence[int]) -> None:
+    def adopt(self, block_ids: Any) -> None:
         pass
 
     def may_lack_some(self, now_ms: int) -> bool:

@@ -146,8 +146,11 @@ class BlockPlaces:
         self._blocks.registry.free_blocks(block_ids)
 
     def adopt(self, block_ids: Sequence[int]) -> None:
+        registry = self._blocks.registry
         for block_id in block_ids:
-            self._blocks.registry.unknown.forget(block_id)
+            registry.unknown.forget(block_id)
+            if not registry.blocks.workers_of(block_id):  # it has vanished during the commit
+                registry.blocks.lost.add(block_id)
 
 
 class Master:

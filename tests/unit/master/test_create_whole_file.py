@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AccessDenied, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileAlreadyExists, FileDoesNotExist
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.namespace import reserved_files
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -63,6 +63,10 @@ class Writer:
 
     async def give_up(self) -> None:
         await self.cluster.delete(self.path, alluxioOnly=True, unfinishedFileId=self.file_id)
+
+    async def lose(self, block_ids: list[int]) -> None:
+        report = BlockHeartbeatPRequest(workerId=self.worker_id, removedBlockIds=block_ids)
+        await self.cluster.blocks.block_heartbeat(report, None)
 
     async def is_evictable(self) -> bool:
         request = messages.GetPinnedFileIdsPRequest(askedFileIds=[self.file_id])
@@ -161,14 +165,29 @@ async def test_its_blocks_stay_while_it_may_be_created() -> None:
         assert (await writer.is_evictable(), writer.is_freed()) == (False, False)
 
 
-async def test_its_blocks_are_missed_from_the_first_moment() -> None:
+@pytest.mark.parametrize("when", ["during the commit", "after it"])
+async def test_its_blocks_are_missed_from_the_first_moment(when: str) -> None:
     """Blocks that the master takes for orphans do not count as lost, and the file would look intact."""
     async with Disk().master() as cluster:
         writer = await Writer(cluster, await prepared(cluster)).link()
-        await writer.close()
-        report = BlockHeartbeatPRequest(workerId=writer.worker_id, removedBlockIds=writer.block_ids)
-        await cluster.blocks.block_heartbeat(report, None)
+        cluster.journal.is_held = when == "during the commit"
+        closing = asyncio.create_task(writer.close())
+        await (settle() if cluster.journal.is_held else closing)
+        await writer.lose(writer.block_ids)
+        cluster.journal.release()
+        await closing
         assert {*cluster.master.block_master.registry.blocks.lost} == {*writer.block_ids}
+
+
+async def test_it_replaces_nothing_if_a_block_has_vanished() -> None:
+    async with Disk().master() as cluster:
+        worker_id = await prepared(cluster)
+        old = await cluster.cached_file("/d/f", [worker_id])
+        writer = await Writer(cluster, worker_id).link()
+        await writer.lose(writer.block_ids[-1:])
+        with pytest.raises(FileDoesNotExist, match="No worker has block"):
+            await writer.close()
+        assert (await cluster.status("/d/f")).fileId == old.fileId
 
 
 async def test_another_leadership_does_not_create_it() -> None:
@@ -205,7 +224,9 @@ async def test_a_refused_file_is_freed_when_its_writer_gives_up() -> None:
     """Its blocks count towards the quota, and the proxy needs that room for another attempt."""
     async with Disk().master() as cluster:
         writer = await Writer(cluster, await prepared(cluster)).link()
-        await cluster.delete("/d", alluxioOnly=True)
+        with pytest.raises(DirectoryNotEmpty):  # the proxy removes a folder with its last key
+            await cluster.delete("/d", alluxioOnly=True)
+        await cluster.delete("/d", alluxioOnly=True, recursive=True)
         with pytest.raises(FileDoesNotExist):
             await writer.complete()
         await writer.give_up()

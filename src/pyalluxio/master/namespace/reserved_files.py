@@ -16,6 +16,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.clock import Clock
 from pyalluxio.master.commit.confirmation import Fence
@@ -54,13 +55,19 @@ class ReservedFiles:
         found = self._by_id.get(file_id)
         return found is not None and found.fence.holds() and self._clock.monotonic_s() - found.began_s < PROTECTED_S
 
+    def has_any_in(self, directory: str) -> bool:
+        """Return whether a file is about to be created in a directory, which therefore does not count as empty."""
+        return any(
+            paths.parent(each.file.request.path) == directory and self._is_usable(each) for each in self._by_id.values()
+        )
+
     def create(self, file_id: int, path: str, user: str, emit: Callable[[ReservedFile], None]) -> None:
         """Let `emit` add a file to the current batch.
 
         Raises:   FileDoesNotExist: this user has not reserved it, or not with this leader, or too long ago.
         """
         found = self._open(file_id, path, user)
-        if found is None or not found.fence.holds() or self._clock.monotonic_s() - found.began_s > USABLE_S:
+        if found is None or not self._is_usable(found):
             raise FileDoesNotExist(f'File "{path}" was given up, or not completed in {USABLE_S:g} s: write it again.')
         emit(found.file)
         found.is_taken = True
@@ -73,6 +80,9 @@ class ReservedFiles:
     def give_up(self, file_id: int, path: str, user: str) -> ReservedFile | None:
         """End a reservation and return its file; None if this user has no such one, or its creation has begun."""
         return None if self._open(file_id, path, user) is None else self._by_id.pop(file_id).file
+
+    def _is_usable(self, found: _Reservation) -> bool:
+        return found.fence.holds() and self._clock.monotonic_s() - found.began_s <= USABLE_S
 
     def _open(self, file_id: int, path: str, user: str) -> _Reservation | None:
         found = self._by_id.get(file_id)

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, FileDoesNotExist
 from pyalluxio.ids import block_id, container_id
 from pyalluxio.master.ops import complete_file, create_file, create_small_file, rename
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
@@ -55,8 +55,11 @@ def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest,
 
     The writer asks for the rename afterwards in any case: that call repeats this one, does the rest, or gets the error.
 
-    Raises:  like `create_file.run`.
+    Raises:  FileDoesNotExist: a block has vanished.  Those of `create_file.run`.
     """
+    for block in file.block_ids:
+        if not context.locations(block):
+            raise FileDoesNotExist(f'No worker has block {block} of "{file.request.path}" any more: write it again.')
     create_small_file.run(context, file.request, file.length_bytes, all_blocks=True, file_id=file.id)
     complete_file.run(context, completion)
     if move is not None:

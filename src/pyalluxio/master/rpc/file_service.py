@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileAlreadyExists, Unknown
+from pyalluxio.errors import DirectoryNotEmpty, FileAlreadyExists, Unknown
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.loads import Loads
@@ -233,6 +233,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         file_id = wanted.unfinished_id
         if file_id is not None and self._master.give_up_reserved(file_id, wanted.path, call.user):
             return messages.DeletePResponse()
+        is_awaited = not wanted.recursive and self._master.reserved.has_any_in(wanted.path)
+        if is_awaited and not self._master.is_done(wanted.operation_id):
+            raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
         if not wanted.alluxio_only:
             await self._sync(request, wanted.path, Descendants.ALL if wanted.recursive else Descendants.ONE)
         await self._master.change(call.user, wanted)

@@ -113,7 +113,7 @@ async def write_object(
             except (AlreadyExists, NotFound) as error:
                 if only_new and isinstance(error, AlreadyExists):
                     raise await _exists(request, path) from None
-                log.info("Another client changed %s while it was written: %s", path, error)
+                log.info("Another client or a fail-over has interrupted the writing of %s: %s", path, error)
             if was_filled and not is_repeatable:
                 break
         raise Refusal("ServiceUnavailable", f'Another client wrote or deleted "{path}" at the same time: try again.')
