@@ -281,7 +281,8 @@ class Checker:
     def _changes_from(self, floor: int) -> Iterator[int]:
         yield floor
         for at in range(floor + 1, self.newest + 1):
-            if at in self._changes:
+            # Not only those in `_changes`: after a power cut, a new entry may share its transaction with older ones.
+            if self.agreed[at].kind is EntryKind.DATA:
                 yield at
 
     def _claim(self, call: Any, error: Exception) -> Callable[[int], bool] | None:

@@ -114,6 +114,11 @@ def test_direct_links_meet_every_trouble() -> None:
     assert [what for what in (*direct_links.TROUBLES, SHARED_TRANSACTION) if not seen[what]] == []
 
 
+def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
+    """A full store and a power cut delay a rename here; the checker took a true answer for a violation."""
+    Simulation(702433249707).run()
+
+
 def test_the_same_seed_gives_the_same_run() -> None:
     """A failure that cannot be repeated cannot be understood: not even another process may make a difference."""
     code = "from tests.sim.simulation import Simulation as S; s = S(17); s.run(); print(s.event_hash, len(s.events))"
