@@ -143,7 +143,8 @@ def main() -> None:
             (host.folder / f"small/{number}").write_bytes(random.randbytes(SMALL_BYTES))
         sizes = f"{arguments.megabytes} MB", f"{arguments.files} x 4 kB"
         for number in range(arguments.rounds + 1):
-            for setup in setups:
+            first = number % len(setups)  # in turn, since a step is slower if it gets memory that was long unused
+            for setup in setups[first:] + setups[:first]:
                 for name, wall_s, own_s in one_round(host, setup, number, sizes):
                     results[name][setup.name] += [(wall_s, own_s)] if number else []
     print(f"{f'load {os.getloadavg()[0]:.1f}':24}" + "".join(f"{setup.name:>30}" for setup in setups))
