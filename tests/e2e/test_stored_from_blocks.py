@@ -58,7 +58,8 @@ def open_blocks(served: Cluster) -> list[str]:
         with contextlib.suppress(FileNotFoundError):
             found.append(str(descriptor.readlink()))
     names = [name.removesuffix(" (deleted)") for name in found if name.startswith(served.worker.properties[TIER])]
-    return [name for name in names if Path(name).name[0].isdigit()]
+    # An unfinished block is named SESSION-ID, and the session is hexadecimal.
+    return [name for name in names if Path(name).name.rpartition("-")[2].isdigit()]
 
 
 @pytest.mark.parametrize("step", [100_000, 3 * MB + 1, len(DATA)])

@@ -115,7 +115,11 @@ async def test_each_action_does_what_its_command_does(tmp_path: Path) -> None:
         await opened.do(ann, "unpin", "/team/ann/f")
         assert not (await harness.status("/team/ann/f")).pinned
         assert "being persisted" in (await opened.do(ann, "persist", "/team/ann/f")).text
-        assert (await harness.status("/team/ann/f")).persistenceState == "TO_BE_PERSISTED"
+
+        async def is_persisted() -> bool:  # it is empty, so the master needs no worker for that
+            return bool((await harness.status("/team/ann/f")).persisted)
+
+        await until_answered(is_persisted, 30, "the persisted file")
         await harness.through_file("/team/ann/g", user="ann")
         assert "was freed" in (await opened.do(ann, "free", "/team/ann/g")).text
 
