@@ -263,7 +263,7 @@ class LocalBlocks:
         return block is not None and self._disks[block.location].is_in_memory
 
     def open_unfinished(self, block_id: BlockId) -> int | None:
-        """Open an unfinished block in memory for reading; the caller closes it. None if there is no such block."""
+        """Open an unfinished block in memory for reading; the caller closes it. Return None if it is missing."""
         block = self.store.temporary(block_id)
         if block is None or not self.is_unfinished_in_memory(block_id):
             return None

@@ -419,7 +419,7 @@ class FileSystemMaster:
             self._locations.adopt(file.block_ids)
 
     def give_up_reserved(self, file_id: int, path: str, user: str) -> bool:
-        """Free the blocks of a file that has no inode yet; False if there is no such file."""
+        """Cancel a reservation and free its blocks; return whether it was cancelled."""
         file = self.reserved.give_up(file_id, path, user)
         if file is not None:
             self._locations.drop(file.block_ids)

@@ -78,7 +78,7 @@ class ReservedFiles:
         return None if found is None else found.file
 
     def give_up(self, file_id: int, path: str, user: str) -> ReservedFile | None:
-        """End a reservation and return its file; None if this user has no such one, or its creation has begun."""
+        """End a reservation and return its file; None if this user does not hold it, or its creation has begun."""
         return None if self._open(file_id, path, user) is None else self._by_id.pop(file_id).file
 
     def _is_usable(self, found: _Reservation) -> bool:
