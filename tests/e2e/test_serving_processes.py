@@ -26,13 +26,13 @@ from pyalluxio.worker.service import SERVICE
 from tests.certificates import Authority
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, PROCESSES, Cluster, ServerProcess
+from tests.e2e.large_buffers import LargeBuffers, needs_compiler
 from tests.e2e.worker_processes import (
     FIRST_SERVING,
     MAIN,
     file_bytes,
     memory_bytes,
     metric,
-    new_bytes,
     port_of,
     serving_pids,
     steer,
@@ -301,16 +301,20 @@ async def test_slow_readers_need_little_memory(served: Cluster, largest_worker: 
 
 
 @pytest.fixture
-def counted_worker(served: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[ServerProcess]:
-    """A worker that gets new pages for every buffer of half a chunk or more, so that the kernel counts them."""
-    monkeypatch.setenv("MALLOC_MMAP_THRESHOLD_", str(MB // 2))
-    monkeypatch.setenv("MALLOC_TRIM_THRESHOLD_", str(1 << 30))
-    monkeypatch.setenv("MALLOC_TOP_PAD_", "0")
+def buffers(tmp_path: Path) -> LargeBuffers:
+    return LargeBuffers(tmp_path, least_bytes=MB // 2)
+
+
+@pytest.fixture
+def counted_worker(served: Cluster, buffers: LargeBuffers, monkeypatch: pytest.MonkeyPatch) -> Iterator[ServerProcess]:
+    """A worker whose buffers of half a chunk or more are counted."""
+    monkeypatch.setenv("LD_PRELOAD", str(buffers.library))
     yield from _worker(served, 2)
 
 
+@needs_compiler
 @pytest.mark.parametrize("position", [MAIN, FIRST_SERVING], ids=["main process", "serving process"])
-async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, position: int) -> None:
+async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, buffers: LargeBuffers, position: int) -> None:
     """Each copy of a chunk costs a tenth of a worker's speed, and no test of behaviour would notice another one.
 
     Counted in all processes: bytes read from files or written to them, and bytes put into new buffers of a chunk's
@@ -321,13 +325,13 @@ async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, positio
     steer(worker, position)
 
     def copied() -> tuple[int, int]:
-        return sum(sum(file_bytes(pid)) for pid in pids), sum(map(new_bytes, pids))
+        return sum(sum(file_bytes(pid)) for pid in pids), buffers.allocated_bytes()
 
     def copies_since(before: tuple[int, int]) -> tuple[float, ...]:
         return tuple((now - then) / len(CONTENT) for now, then in zip(copied(), before, strict=True))
 
     async with connected(worker) as channel:
-        for _ in range(2):  # the first time, the heap grows
+        for _ in range(2):  # the first time, buffers for later use are made
             block_id, before = next(_new_blocks), copied()
             writing = await begin_writing(channel, block_id, len(CONTENT) // MB)
             await writing.done_writing()
@@ -337,7 +341,7 @@ async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, positio
             read = copies_since(before)
     print(f"written {written}, read {read}")
     assert written[0] == pytest.approx(1, abs=0.1) and read[0] == pytest.approx(1, abs=0.1)
-    assert 0.9 < written[1] < 1.5 and 0.9 < read[1] < 1.5, "only gRPC copies a chunk, between its buffers and Python's"
+    assert (written[1], read[1]) == pytest.approx((1, 1), abs=0.1), "only gRPC copies a chunk, to or from Python"
 
 
 async def test_serving_processes_speak_tls(tmp_path: Path) -> None:

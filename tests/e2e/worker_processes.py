@@ -70,11 +70,6 @@ def file_bytes(pid: int) -> tuple[int, int]:
     return _number(pid, "io", "rchar"), _number(pid, "io", "wchar")
 
 
-def new_bytes(pid: int) -> int:
-    """Return how much memory a process has touched for the first time since it was mapped."""
-    return int(_statistics(pid)[7]) * os.sysconf("SC_PAGE_SIZE")
-
-
 def cpu_s(pid: int) -> float:
     return sum(map(int, _statistics(pid)[11:13])) / os.sysconf("SC_CLK_TCK")
 
