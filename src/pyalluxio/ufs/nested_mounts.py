@@ -2,7 +2,7 @@
 
 Without this, a file below a missing mount would be written to the folder that the mount hides, and stored files would
 look deleted. The kernel reports changes of its mount table; until then a path only needs the system call for that
-check, and on a host with further mounts a look for links. A mount outside the folder counts once a link has led to it.
+check, and on a host with further mounts a look for links: a mount outside the folder counts for paths that lead to it.
 """
 
 from __future__ import annotations
@@ -94,9 +94,14 @@ class NestedMounts:
 
     @property
     def known(self) -> tuple[KnownMount, ...]:
-        """The mounts that were used or seen."""
+        """The mounts that were used, or seen inside the folder."""
         with self._lock:
-            return tuple(self._known.values())
+            return tuple(mount for at, mount in self._known.items() if mount.inode or is_below(at, self._root))
+
+    @property
+    def has_new(self) -> bool:
+        """Whether there is a mount in which no path was used yet."""
+        return bool(self._new)
 
     def is_settled(self, paths: Iterable[str]) -> bool:
         """Return whether all mounts for these paths are present, and recorded as used. Blocks."""
@@ -140,6 +145,11 @@ class NestedMounts:
     def new_in(self, folder: str) -> list[str]:
         """Return the new mount points in a folder, which count as used once a listing has shown them."""
         return [at for at in self._new if parent(at) == folder]
+
+    def links_to_new(self, paths: Iterable[str]) -> list[str]:
+        """Return the paths that are links into new mounts. Blocks."""
+        links = filter(os.path.islink, paths)
+        return [link for link in links if any(at in self._new for at in self._upwards(link))]
 
     def away_in(self, folder: str) -> dict[str, bool]:
         """Return the names in a folder that lead to missing used mounts; True: the name is the mount point itself."""
@@ -228,7 +238,7 @@ class NestedMounts:
             self._new = {at: kind for at, kind in lasting.items() if at in self._new or at not in self._mounted}
             self._mounted = mounted
             for at, kind in lasting.items():
-                if at not in self._known and is_below(at, self._root):
+                if at not in self._known:
                     self._learn(KnownMount(at, 0, kind))
             self._update_away()
             self._table = table

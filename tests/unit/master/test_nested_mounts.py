@@ -138,6 +138,46 @@ async def test_a_link_leads_to_a_missing_mount(host: Host, target: str, restarte
     await write(folder, "link/elsewhere")
 
 
+def link_to_another_share(host: Host, target: str) -> Path:
+    """Mount a share outside the folder, link to a path in it, and return its mount point."""
+    nas = host.root.with_name("nas")
+    nas.mkdir()
+    (host.aside / "nas/folder").mkdir(parents=True)
+    host.mount(mount_point=nas)
+    (host.root / "link").symlink_to(f"../{target}")
+    return nas
+
+
+@pytest.mark.parametrize("target", ["nas", "nas/folder"])
+async def test_a_link_that_nothing_used_leads_to_a_missing_mount(host: Host, target: str) -> None:
+    """The first write after the loss went to the folder below the mount point."""
+    nas = link_to_another_share(host, target)
+    folder = host.open()
+    await folder.status(f"{host.root}/beside")
+    assert [mount.path for mount in folder.mounts_for_others() or ()] == [str(host.share)]
+    host.unmount(nas)
+    with pytest.raises(UfsError, match=f"nothing is mounted at {nas}, "):
+        await write(folder, "link/h")
+    assert list(nas.iterdir()) == []
+    await write(folder, "later")
+
+
+@pytest.mark.parametrize("in_parts", [False, True], ids=["whole", "in parts"])
+@pytest.mark.parametrize("target", ["nas", "nas/folder"])
+async def test_a_listed_link_is_remembered_over_a_restart(host: Host, target: str, in_parts: bool) -> None:
+    """Users have seen the directory and write to it, also after the host came up without the share."""
+    nas = link_to_another_share(host, target)
+    folder = host.open()
+    if in_parts:
+        assert [key async for part in folder.children(folder.root) for key, _ in part] == ["a/", "beside", "link/"]
+    else:
+        assert await names(folder) == ["a", "beside", "link"]
+    assert [mount.path for mount in host.journaled] == [str(nas)]
+    host.unmount(nas)
+    with pytest.raises(UfsError, match=f"nothing is mounted at {nas}, "):
+        await write(host.open(), "link/h")
+
+
 async def test_a_link_to_a_share_that_another_host_has_on_a_larger_disk(host: Host) -> None:
     """The file server's own mount point is above the folder that it shares, and no other host has it."""
     share = host.root.with_name("export") / "data"

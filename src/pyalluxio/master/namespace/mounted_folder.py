@@ -13,7 +13,7 @@ import functools
 import logging
 import os
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from typing import ParamSpec, TypeVar
 
 from msgspec import Struct
@@ -296,6 +296,7 @@ class MountedFolder(LocalUfs):
         folder = local_path(path)
         if shown := self._inside.new_in(folder):
             await self._require_mounted(*shown)
+        await self._use_links(folder, found)
         away = self._inside.away_in(folder)
         if not away:
             return found
@@ -311,6 +312,7 @@ class MountedFolder(LocalUfs):
             async for part in super().children(path, after):
                 if self._has_mounts_to_check(folder):
                     break
+                await self._use_links(folder, (status for _, status in part))
                 yield part
                 after = part[-1][0]
         except UfsFileDoesNotExist:
@@ -319,6 +321,14 @@ class MountedFolder(LocalUfs):
         if self._has_mounts_to_check(folder):
             async for part in Ufs.children(self, path, after):
                 yield part
+
+    async def _use_links(self, folder: str, listed: Iterable[UfsStatus]) -> None:
+        """Record the mounts behind the listed directories that are links, like listed mount points."""
+        if not self._inside.has_new:
+            return
+        directories = [f"{folder.rstrip('/')}/{status.name}" for status in listed if status.is_directory]
+        if directories and (links := await in_thread(self._inside.links_to_new, directories)):
+            await self._require_mounted(*links)
 
     def _has_mounts_to_check(self, folder: str) -> bool:
         return bool(self._inside.new_in(folder) or self._inside.away_in(folder))
