@@ -233,6 +233,20 @@ async def test_a_refused_file_is_freed_when_its_writer_gives_up() -> None:
         assert (await writer.is_evictable(), writer.is_freed()) == (True, True)
 
 
+@pytest.mark.parametrize("is_new", [False, True], ids=["directory exists", "directory is new"])
+@pytest.mark.parametrize("is_renamed", [False, True], ids=["deleted", "renamed"])
+async def test_its_directory_does_not_come_back(is_new: bool, is_renamed: bool) -> None:
+    """A writer that asks for missing parents gets them when it begins, and not again when it ends."""
+    async with Disk().master() as cluster:
+        writer = Writer(cluster, await (cluster.worker() if is_new else prepared(cluster)))
+        writer.creation.options.recursive = True
+        await writer.link()
+        await (cluster.rename("/d", "/e") if is_renamed else cluster.delete("/d", alluxioOnly=True, recursive=True))
+        with pytest.raises(FileDoesNotExist):
+            await writer.close()
+        assert not await cluster.exists("/d")
+
+
 async def test_other_users_neither_reserve_nor_complete_it() -> None:
     async with Disk().master() as cluster:
         worker_id = await prepared(cluster)

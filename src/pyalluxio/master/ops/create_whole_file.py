@@ -8,6 +8,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist
 from pyalluxio.ids import block_id, container_id
@@ -16,6 +17,7 @@ from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.rename import RenameRequest
+from pyalluxio.master.state.inode_tree import lookup
 
 
 class ReservedFile(Struct, frozen=True):
@@ -32,12 +34,16 @@ class ReservedFile(Struct, frozen=True):
 
 
 def is_possible(context: ReadContext, request: CreateFileRequest, length_bytes: int) -> bool:
-    """Return whether a new file can wait for its journal entry; repeated calls must be recognized for that."""
+    """Return whether a new file can wait for its journal entry.
+
+    Repeated calls must be recognized for that, and its directory must exist: creating that later could undo a delete.
+    """
     return (
         not request.write_type.is_through
         and context.settings.retry_cache_enabled
         and not context.is_done(request.operation_id)
         and create_small_file.gets_blocks(context, request, length_bytes, all_blocks=True)
+        and len(lookup(context.tx, request.path).missing) <= 1
     )
 
 
@@ -47,7 +53,7 @@ def reserve(context: OpContext, request: CreateFileRequest, length_bytes: int) -
     Raises:  like `create_file.run`.
     """
     create_file.check(context, request)
-    return ReservedFile(context.ids.file(context.tx, context.emit), request, length_bytes)
+    return ReservedFile(context.ids.file(context.tx, context.emit), replace(request, recursive=False), length_bytes)
 
 
 def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest, move: RenameRequest | None) -> None:
