@@ -114,6 +114,15 @@ def drop(path: str) -> Effect:
     return effect
 
 
+def drop_in_part(path: str, kept: Callable[[str], bool]) -> Effect:
+    """Return the effect of a recursive delete that failed for the `kept` files; the others may be gone."""
+
+    def effect(state: State) -> Iterable[State]:
+        return lose(path, {version: (True,) if kept(file) else (True, False) for file, version in state})(state)
+
+    return effect
+
+
 def move(source: str, target: str) -> Effect:
     """Return the effect of renaming a file or directory; what was not there yet may have been in the making."""
 

@@ -112,12 +112,20 @@ async def delete(place: Place) -> None:
 
 
 async def delete_folder(place: Place) -> None:
+    """Like `rm -r`, it deletes what it can, and its error names the paths that it could not delete."""
     path, fs = place.rng.choice(place.folders), place.client()
+
+    def refused(message: str) -> model.Effect:
+        if not message.startswith("Failed to delete") or "Nothing below it was deleted" in message:
+            return model.nothing
+        return model.drop_in_part(path, kept=lambda file: f" {file} (" in message)
+
     await place.change(
         f"delete {path} with all below",
         model.drop(path),
         lambda: fs.delete(path, recursive=True),
         absent=model.no_file_at(path),
+        refused=refused,
     )
 
 

@@ -269,18 +269,34 @@ class Place:
             self.gone.append(self.calls[-1])
         return is_answered and not is_gone
 
-    async def change(self, what: str, effect: Effect, work: Callable[[], Awaitable[object]], absent: Effect) -> None:
-        """Make a call that has an effect; `absent` is that of the answer that there is nothing."""
+    async def change(
+        self,
+        what: str,
+        effect: Effect,
+        work: Callable[[], Awaitable[object]],
+        absent: Effect,
+        refused: Callable[[str], Effect] | None = None,
+    ) -> None:
+        """Make a call that has an effect.
+
+        absent    the effect of the answer that there is nothing
+        refused   returns the effect of a refusal with this message, if it can have one
+        """
 
         async def made() -> Effect:
             await work()
             return effect
 
-        await self.call(_Running(what), made, model.maybe(effect), absent)
+        await self.call(_Running(what), made, model.maybe(effect), absent, refused)
         self.changes.append(self.calls[-1])
 
     async def call(
-        self, running: _Running, work: Callable[[], Awaitable[Effect]], interrupted: Effect, absent: Effect
+        self,
+        running: _Running,
+        work: Callable[[], Awaitable[Effect]],
+        interrupted: Effect,
+        absent: Effect,
+        refused: Callable[[str], Effect] | None = None,
     ) -> bool:
         """Make a call and keep it with its effect; return whether it was answered.
 
@@ -297,7 +313,7 @@ class Place:
             if error.status in INTERRUPTED:
                 effect, is_answered = interrupted, False
             elif error.status in REFUSED:
-                effect = model.nothing
+                effect = model.nothing if refused is None else refused(str(error))
                 is_answered = False
             elif error.status is not Status.NOT_FOUND:
                 raise WrongAnswer(f"{running.what}: {running.found}") from error

@@ -93,3 +93,10 @@ def test_a_directory_that_disappears_outside_takes_stored_files_alone() -> None:
     assert model.following([state], [gone]) == {frozenset({("/a/y", 2), ("/b/x", 3)})}
     open_end = call(0, 1, model.lose("/b", {3: (True, False)}))
     assert model.following([state], [open_end]) == {state, state - {("/b/x", 3)}}
+
+
+def test_a_delete_that_fails_in_part_keeps_the_files_that_it_names() -> None:
+    """Other files below its folder may be gone, and no file outside it."""
+    before = frozenset({("/a/x", 1), ("/b/x", 2), ("/b/y", 3)})
+    deleting = call(0, 1, model.drop_in_part("/b", kept=lambda file: file == "/b/y"))
+    assert model.following([before], [deleting]) == {before, before - {("/b/x", 2)}}
