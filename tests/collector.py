@@ -7,14 +7,23 @@ from collections.abc import Callable
 
 
 def entries_looked_at(make: Callable[[], object]) -> int:
-    """Return how many references a full round of the collector follows in what `make` returns, and little else."""
+    """Return how many references a full round of the collector follows in what `make` returns.
+
+    Objects that existed before are left out, and so are those that other threads create meanwhile.
+    """
     gc.collect()
     gc.freeze()
     try:
-        kept = make()
+        unvisited = [make()]
         gc.collect(1)  # not a full one, which leaves out what it has looked at in vain
-        count = sum(len(gc.get_referents(each)) for each in gc.get_objects())
-        del kept
+        tracked = {id(each): each for each in gc.get_objects()}
+        count = 0
+        while unvisited:
+            each = unvisited.pop()
+            if tracked.pop(id(each), None) is not None:
+                referents = gc.get_referents(each)
+                count += len(referents)
+                unvisited += referents
         return count
     finally:
         gc.unfreeze()
