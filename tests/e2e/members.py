@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
+import signal
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -19,7 +21,7 @@ from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from tests.e2e.cluster import ServerProcess
 from tests.e2e.quorum import Quorum
-from tests.waiting import until, until_answered
+from tests.waiting import until, until_answered, wait_until
 
 GROUP = "raft/02511d47-d67c-49a3-9011-abb3109a44c1"
 _INFO = method("alluxio.grpc.journal.JournalMasterClientService", "GetQuorumInfo")
@@ -97,10 +99,11 @@ async def until_caught_up(cluster: Quorum, master: ServerProcess, timeout_s: flo
     )
 
 
-def applied_index(master: ServerProcess) -> int:
+def applied_index(master: ServerProcess, *, is_paused: bool = False) -> int:
     """Return how far the state of a master is. One that runs writes meanwhile, and has to know of its readers."""
     folder, codec = str(store_folder(master)), CODECS[META.name]
-    with lmdb.open(folder, max_dbs=len(TABLES), readonly=True, lock=master.is_running) as environment:
+    is_writing = master.is_running and not is_paused
+    with lmdb.open(folder, max_dbs=len(TABLES), readonly=True, lock=is_writing) as environment:
         database = environment.open_db(META.name.encode(), create=False)
         with environment.begin(db=database) as transaction:
             row = transaction.get(codec.key(APPLIED))
@@ -124,9 +127,24 @@ def digest(master: ServerProcess) -> str:
     return found.hexdigest()
 
 
+def _pause_at_one_index(masters: Sequence[ServerProcess]) -> bool:
+    """Pause masters if they have applied the same: a leader may add an entry of its own at any time."""
+    if len({applied_index(master) for master in masters}) != 1:
+        return False
+    for master in masters:
+        os.kill(master.pid, signal.SIGSTOP)
+    stopped = os.WSTOPPED | os.WNOHANG | os.WNOWAIT
+    wait_until(lambda: all(os.waitid(os.P_PID, master.pid, stopped) for master in masters), 30, "paused masters")
+    if len({applied_index(master, is_paused=True) for master in masters}) == 1:
+        return True
+    for master in masters:
+        os.kill(master.pid, signal.SIGCONT)
+    return False
+
+
 async def same_state(masters: Sequence[ServerProcess]) -> int:
     """Wait until running masters have applied the same, end them, and compare; returns the index that they are at."""
-    await until(lambda: len({applied_index(master) for master in masters}) == 1, 30, "the same applied index")
+    await until(lambda: _pause_at_one_index(masters), 30, "the same applied index")
     for master in masters:
         master.kill()
     reached = {applied_index(master) for master in masters}
