@@ -36,7 +36,7 @@ class Log:
         self._events.append((where, f"{time.monotonic() - self._began_s:8.3f} #{number} {what}"))
         return number
 
-    def last(self, where: str, rounds: int = 3) -> Iterator[str]:
+    def last(self, where: str, rounds: int = 8) -> Iterator[str]:
         """Yield the last events of a directory, with those of the whole cluster in between."""
         events = [(place, what) for place, what in self._events if place in (where, EVERYWHERE)]
         begins = [number for number, (_, what) in enumerate(events) if " --- round" in what]

@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotLeader, Unknown
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotLeader, UfsError, Unknown
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master import master
 from pyalluxio.master.commit import whole_changes
+from pyalluxio.master.namespace.mounted_folder import NotMounted
 from pyalluxio.master.state.intents import PREFIX
 from pyalluxio.master.state.tx import INODES, INTENTS, StoreFailed
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -420,6 +421,46 @@ async def test_a_storage_that_comes_back(monkeypatch: pytest.MonkeyPatch) -> Non
         disk.ufs.failing.clear()
         await until(lambda: len(cluster.master.file_system.locks) == 0)
         assert (await cluster.status("/d/x", load=NEVER)).persistenceState == "PERSISTED"
+    disk.check()
+
+
+@pytest.mark.parametrize("error", [UfsError("It is down."), NotMounted("It is not mounted.")], ids=str)
+@pytest.mark.parametrize("name", [name for name in CALLS if "many" not in name])
+async def test_every_change_waits_for_its_storage(name: str, error: UfsError, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The storage was changed, and is away when the next leader begins. Deleted files would be listed as stored."""
+    monkeypatch.setattr(whole_changes, "RETRY_S", 0.001)
+    monkeypatch.setattr(whole_changes, "ATTEMPTS_MAX", 1_000_000)
+    monkeypatch.setattr(master, "COMPLETE_WAIT_S", 0.001)
+    model, disk = Disk(), Disk()
+    await prepared(model)
+    async with dying(model, CALLS[name], 100) as (events, _):
+        after = await state_of(model)
+    await prepared(disk)
+    async with dying(disk, CALLS[name], len(events) - 1):
+        pass
+    disk.ufs.break_down()
+    disk.ufs.failing = dict.fromkeys(disk.ufs.failing, error)
+    disk.ufs.calls.clear()
+    async with disk.master() as cluster:
+        await until(lambda: len(disk.ufs.calls) > 20 or len(cluster.master.file_system.locks) == 0)
+        disk.ufs.failing.clear()
+        assert await summary(cluster) == after
+    disk.check()
+
+
+async def test_the_last_attempt_deletes_what_it_can(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A file that the storage never lets go must not keep its deleted neighbours in the namespace."""
+    monkeypatch.setattr(whole_changes, "RETRY_S", 0.001)
+    disk = Disk()
+    await prepared(disk)
+    async with dying(disk, CALLS["delete a tree"], 1):
+        pass
+    await disk.ufs.delete_file("/data/d/f")
+    disk.ufs.break_down("delete_directory")
+    async with disk.master() as cluster:
+        here, _ = await summary(cluster)
+    assert len(disk.ufs.asked("delete_directory")) == whole_changes.ATTEMPTS_MAX
+    assert {"/d/f", "/d/g"} & {path for path, *_ in here} == {"/d/g"}
     disk.check()
 
 

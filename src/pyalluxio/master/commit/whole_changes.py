@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 # How long a leader waits to try again after its journal refused a change, for a full disk perhaps.
 RETRY_S = 1.0
 # After this many refusals by a storage the operation is given up.
-ATTEMPTS_MAX = 10
+ATTEMPTS_MAX = 30
 
 
 # Set in the tasks that complete an earlier leader's changes: they may work before clients are served.
@@ -49,7 +49,7 @@ is_completing: ContextVar[bool] = ContextVar("is_completing", default=False)
 class Whole:
     """One operation that is applied completely or not at all, from its intent to its end."""
 
-    __slots__ = ("changes_storage", "inode_id", "intent", "is_resumed", "number")
+    __slots__ = ("changes_storage", "inode_id", "intent", "is_resumed", "is_retried", "number")
 
     def __init__(self, intent: Intent, number: int, inode_id: int | None = None) -> None:
         """inode_id  where the intent is in the journal already; None if it is not"""
@@ -59,6 +59,8 @@ class Whole:
         self.changes_storage = False
         # Another task ends it.
         self.is_resumed = inode_id is not None
+        # If the storage fails, another attempt follows.
+        self.is_retried = False
 
     def begin(self, batch: Batch) -> None:
         """Record the intent."""
@@ -229,6 +231,7 @@ class WholeChanges:
         while True:
             try:
                 fence.check()
+                whole.is_retried = attempts + 1 < ATTEMPTS_MAX
                 await self._carry_out(whole, lock)
                 log.info("%s was left unfinished; it is completed now.", _described(whole))
                 return
@@ -237,7 +240,7 @@ class WholeChanges:
                     return
                 if isinstance(error, (Unknown, Unavailable)):
                     attempts += 1
-                    is_passing = attempts < ATTEMPTS_MAX
+                    is_passing = whole.is_retried
                 else:
                     is_passing = isinstance(error, (Busy, DiskFull, NotLeader))
                 if is_passing:

@@ -23,7 +23,7 @@ from pyalluxio.errors import NotLeader
 from pyalluxio.ids import ROOT_MOUNT_ID
 from pyalluxio.journal.entries import OperationId
 from pyalluxio.master.clock import Clock
-from pyalluxio.master.commit.confirmation import Fence, lost_leadership
+from pyalluxio.master.commit.confirmation import lost_leadership
 from pyalluxio.master.commit.path_locks import PathLock, PathLocks
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S, Batch, Pipeline
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -281,8 +281,7 @@ class FileSystemMaster:
         try:
             if any(intents.changes_storage(step) for step in steps):
                 await self.whole_changes.begin(change)
-            is_repeated = change.whole is not None and change.whole.is_resumed
-            results = await self._do(steps, change.fence, is_repeated=is_repeated) if steps else UfsResults()
+            results = await self._do(steps, change) if steps else UfsResults()
             run = partial(planned.run, results=results)
             if planned.operation.is_long:
                 return await self._write_long_in(change, planned.user, run)
@@ -303,9 +302,13 @@ class FileSystemMaster:
 
         return await self.pipeline.submit(run if change.whole is None else change.whole.around(run), paths, change.lock)
 
-    async def _do(self, steps: Sequence[UfsStep], fence: Fence, *, is_repeated: bool = False) -> UfsResults:
+    async def _do(self, steps: Sequence[UfsStep], change: Change) -> UfsResults:
+        whole = change.whole
+        is_repeated, is_retried = (False, False) if whole is None else (whole.is_resumed, whole.is_retried)
         with waiting_for(Wait.STORAGE):
-            return await self.under_storages.carry_out(steps, fence, is_repeated=is_repeated)
+            return await self.under_storages.carry_out(
+                steps, change.fence, is_repeated=is_repeated, is_retried=is_retried
+            )
 
     async def _to_the_end(self, work: Coroutine[Any, Any, T], lock: PathLock) -> T:
         """Run work that changes a storage and then the namespace; a caller that is cancelled waits for its end.
@@ -470,7 +473,7 @@ class FileSystemMaster:
             if planned is None:
                 await self._delete_here(user, request, delete.NO_UFS, change)
                 return
-            listed = await self._do(planned.listings, fence)
+            listed = await self._do(planned.listings, change)
             stored = {file for file in planned.unfinished.items() if self.published.own_at(*file)}
             steps, prepared = await asyncio.to_thread(planned.steps, listed, lambda *file: file in stored)
             work = self._delete_in_both(user, request, planned, steps, prepared, change)
@@ -488,8 +491,8 @@ class FileSystemMaster:
         try:
             if steps:
                 await self.whole_changes.begin(change)
-            results = await self._do(steps, change.fence)
-            left = await self._do(planned.looks(results), change.fence)
+            results = await self._do(steps, change)
+            left = await self._do(planned.looks(results), change)
             outcome = await asyncio.to_thread(planned.outcome, prepared, results, left)
         except BaseException as error:
             await self.whole_changes.failed(change, error)

@@ -13,6 +13,7 @@ from pyalluxio.errors import (
     FileAlreadyExists,
     InvalidArgument,
     NotLeader,
+    UfsError,
     UfsFileDoesNotExist,
     UfsRefused,
     Unknown,
@@ -101,10 +102,13 @@ class UnderStorages:
         for mount_id in list(self._open):
             await self.forget(mount_id)
 
-    async def carry_out(self, plan: Sequence[UfsStep], fence: Fence, *, is_repeated: bool = False) -> UfsResults:
+    async def carry_out(
+        self, plan: Sequence[UfsStep], fence: Fence, *, is_repeated: bool = False, is_retried: bool = False
+    ) -> UfsResults:
         """Carry out the steps of a plan in order; the fence is checked right before each change of a storage.
 
         is_repeated  an earlier leader may have carried them out without recording it
+        is_retried   the caller tries again if the storage fails: such a failure is raised, whatever the step
 
         Raises:   the error of a step that must not fail; earlier steps are not undone.  NotLeader.
         """
@@ -120,7 +124,14 @@ class UnderStorages:
                 continue
             if not isinstance(step, (steps.ReadFingerprint, steps.ListAll, steps.LookAgain)):
                 await fence.confirm()
-            result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
+            try:
+                result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
+            except NotMounted as error:
+                if isinstance(step, steps.ListAll) and not is_retried:
+                    raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
+                raise
+            if is_retried and result.may_pass:
+                raise UfsError(str(result.error))
             if result.error is not None and isinstance(step, steps.SetAttributes):
                 refused = result
             if result.error is not None and isinstance(step, steps.LookAgain):
@@ -154,10 +165,7 @@ class UnderStorages:
                 group = "" if step.group is None else await _given_group(ufs, step.ufs_path, status, step.group)
                 return StepResult(fingerprint=text, length_bytes=length_bytes, group=group)
             case steps.ListAll():
-                try:
-                    return await _list_all(ufs, step.ufs_path)
-                except NotMounted as error:
-                    raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
+                return await _list_all(ufs, step.ufs_path)
             case steps.LookAgain():
                 return await _look_again(ufs, step)
             case steps.SetAttributes():
@@ -331,7 +339,7 @@ async def _look_again(ufs: Ufs, step: steps.LookAgain) -> StepResult:
     except NotLeader:
         raise
     except AlluxioError as error:
-        return StepResult(error=str(error))
+        return _failed(error)
 
 
 async def _attempt(deletion: Awaitable[bool], ufs_path: str) -> StepResult:
@@ -342,7 +350,7 @@ async def _attempt(deletion: Awaitable[bool], ufs_path: str) -> StepResult:
         raise
     except AlluxioError as error:
         log.warning("Could not delete %s in the under storage: %s", ufs_path, error)
-        return StepResult(error=str(error))
+        return _failed(error)
     return StepResult()
 
 
@@ -407,7 +415,7 @@ async def _set_attributes(ufs: Ufs, step: steps.SetAttributes) -> StepResult:
     except UfsFileDoesNotExist as error:
         return StepResult(error=str(error), is_of_mode=is_of_mode, has_vanished=True)
     except AlluxioError as error:
-        return StepResult(error=str(error), is_of_mode=is_of_mode)
+        return _failed(error, is_of_mode=is_of_mode)
     return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
 
 
@@ -445,7 +453,7 @@ async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
         group = await _given_group(ufs, step.ufs_path, status, step.group)
     except AlluxioError as error:
         if published is None:
-            return StepResult(error=str(error), is_refused=isinstance(error, UfsRefused))
+            return _failed(error)
         # The file has its final name. If this counted as a failure, it would stay there after a rename or delete.
         log.warning("%s was persisted, but its under storage no longer answers: %s", step.path, error)
         status, group = published, ""
@@ -495,6 +503,16 @@ async def _set_owner_and_mode(ufs: Ufs, step: steps.PublishPersisted) -> None:
         await ufs.set_owner(step.temp_ufs_path, step.owner, step.group)
     except AlluxioError as error:
         log.warning("Could not set owner and mode of %s: %s", step.ufs_path, error)
+
+
+def _failed(error: AlluxioError, *, is_of_mode: bool = False) -> StepResult:
+    """Return the result of a step whose failure the operation handles."""
+    return StepResult(
+        error=str(error),
+        may_pass=isinstance(error, UfsError),
+        is_of_mode=is_of_mode,
+        is_refused=isinstance(error, UfsRefused),
+    )
 
 
 def _merged(earlier: StepResult, later: StepResult) -> StepResult:

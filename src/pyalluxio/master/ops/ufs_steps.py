@@ -200,6 +200,7 @@ class StepResult(Struct, frozen=True):
     group         of a new path: the one inherited from its folder; "" if it is the requested one
     length_bytes  ReadFingerprint: of the file; -1 if unknown
     error         a failure that the operation handles, as a readable reason
+    may_pass      the storage itself failed, and may succeed at another attempt
     is_of_mode    SetAttributes: the storage refused the mode, not the owner or group
     has_vanished  SetAttributes: it failed because the storage no longer has the path
     is_refused    PublishPersisted: the storage is full or read-only
@@ -216,6 +217,7 @@ class StepResult(Struct, frozen=True):
     directories: frozenset[str] = frozenset()
     length_bytes: int = -1
     error: str | None = None
+    may_pass: bool = False
     is_of_mode: bool = False
     has_vanished: bool = False
     is_refused: bool = False
