@@ -49,6 +49,7 @@ PROGRESS_S = 60.0
 
 _MEMORY_TYPES = ("tmpfs", "ramfs")
 _PROBE = "probe"
+_PROBES_MAX = 5
 # Errors that do not indicate a failing disk.
 _NOT_THE_DISK = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EINTR})
 
@@ -235,20 +236,27 @@ class BlockFiles:
         A full disk counts as working. A folder that was deleted from a memory file system is created again, empty; on a
         disk it may be missing because the disk is not mounted.
         """
-        path = f"{self._directories[location]}/{self._temporary_folder}/{_PROBE}"
         try:
-            if not os.path.isdir(os.path.dirname(path)):
-                self._make_again(location)
-            descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, self._permissions)
-            try:
-                os.pwrite(descriptor, b"x", 0)
-                os.pread(descriptor, 1, 0)
-            finally:
-                os.close(descriptor)
-            os.unlink(path)
+            for _ in range(_PROBES_MAX - 1):
+                with suppress(FileNotFoundError):  # another program may be deleting files right now
+                    self._probe(location)
+                    return None
+            self._probe(location)
         except OSError as error:
             return None if error.errno in _NOT_THE_DISK else str(error.strerror or error)
         return None
+
+    def _probe(self, location: Location) -> None:
+        path = f"{self._directories[location]}/{self._temporary_folder}/{_PROBE}"
+        if location in self._in_memory or not os.path.isdir(os.path.dirname(path)):
+            self._make_again(location)
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, self._permissions)
+        try:
+            os.pwrite(descriptor, b"x", 0)
+            os.pread(descriptor, 1, 0)
+        finally:
+            os.close(descriptor)
+        os.unlink(path)
 
     def listed(self, location: Location) -> set[int]:
         """Return the ids of all existing block files, however many; not for an event loop."""
@@ -346,7 +354,7 @@ class BlockFiles:
             )
 
     def _make_again(self, location: Location) -> None:
-        """Create a missing directory again, if it would be on the same file system."""
+        """Create a missing directory again if it would be on the same file system; lock one that a writer created."""
         path = self._directories[location]
         ours = os.fstat(self._locks[location])
         if os.path.isdir(path) and os.path.samestat(os.stat(path), ours):
@@ -359,8 +367,9 @@ class BlockFiles:
             return
         log.error("Another program deleted %s, with all blocks in it; continuing without them", path)
         self._make_folder(f"{path}/{self._temporary_folder}")
-        os.close(self._locks.pop(location))
+        deleted = self._locks[location]
         self._lock(location, path)
+        os.close(deleted)
         self.emptied.add(location)
 
     def _empty_temporary_folder(self, path: str) -> None:

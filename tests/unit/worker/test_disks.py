@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+from types import FrameType
 from typing import Any
 
 import pytest
@@ -16,6 +19,7 @@ from pyalluxio.errors import ConfigurationError, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id_of_block
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
+from pyalluxio.worker.blocks import is_in_use
 from pyalluxio.worker.identity import Identity
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.lowered_quota import ASKED_AT_ONCE, settle
@@ -104,6 +108,48 @@ async def test_a_wiped_memory_folder_is_used_again(in_memory: Path) -> None:
     assert names_in(in_memory) == {first}
     with pytest.raises(ConfigurationError, match="Another worker"):
         open_blocks(directories(in_memory, "user"))
+    blocks.close()
+
+
+@pytest.mark.parametrize("is_wiped_before", [False, True])
+def test_a_wipe_at_any_moment_of_the_check(in_memory: Path, is_wiped_before: bool) -> None:
+    """The worker took a folder that vanished between two system calls for a failed disk, and ended."""
+    for moment in itertools.count():
+        found = directories(in_memory, "user")
+        blocks = open_blocks(found)
+        (where,) = blocks.store.locations
+        if is_wiped_before:
+            shutil.rmtree(in_memory / "user")
+        calls = itertools.count()
+
+        def wipe(frame: FrameType, event: str, function: Any, moment: int = moment, calls: Any = calls) -> None:
+            if event == "c_call" and function.__module__ == "posix" and next(calls) == moment:
+                shutil.rmtree(in_memory / "user", ignore_errors=True)
+
+        sys.setprofile(wipe)
+        try:
+            why = blocks.files.problem(where)
+        finally:
+            sys.setprofile(None)
+        assert (why, blocks.files.problem(where)) == (None, None), f"wiped before call {moment}"
+        assert is_in_use(found[0].path)
+        blocks.close()
+        if next(calls) <= moment:
+            break
+    assert moment > 5
+
+
+async def test_a_wipe_is_noticed_although_a_writer_was_faster(in_memory: Path) -> None:
+    """A new block creates the folder again. It was left unlocked, and the old blocks were still reported."""
+    found = directories(in_memory, "user")
+    blocks = open_blocks(found)
+    old, new = block_id(1, 0), block_id(2, 0)
+    await put(blocks, old)
+    shutil.rmtree(in_memory / "user")
+    await put(blocks, new)
+    await StorageCheck(blocks).look()
+    assert [block.block_id for block in blocks.store.blocks()] == [new]
+    assert is_in_use(found[0].path)
     blocks.close()
 
 
