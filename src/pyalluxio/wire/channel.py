@@ -132,7 +132,8 @@ class Channel:
             return
         async with self._sasl_lock:
             if not self.is_authenticated:
-                await self._authenticate(timeout_s or self.options.auth_timeout_s)
+                with self._calling():
+                    await self._authenticate(timeout_s or self.options.auth_timeout_s)
 
     @property
     def is_authenticated(self) -> bool:
@@ -372,6 +373,8 @@ class Stream:
         with self._channel._calling():
             try:
                 if not call._metadata_sent.is_set():
+                    # grpc never sets this for a call that is cancelled while it connects.
+                    call._cython_call.add_done_callback(call._metadata_sent.set)
                     await call._metadata_sent.wait()
                 if call.done():
                     return False
