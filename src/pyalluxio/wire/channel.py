@@ -130,17 +130,22 @@ class Channel:
         """
         if self.options.authentication == "NOSASL" or self.is_authenticated:
             return
-        async with self._sasl_lock:
-            if not self.is_authenticated:
-                with self._calling():
-                    await self._authenticate(timeout_s or self.options.auth_timeout_s)
+        timeout_s = timeout_s or self.options.auth_timeout_s
+        try:
+            # The limit includes the wait for other calls' attempts, which would add up otherwise.
+            async with asyncio.timeout(timeout_s), self._sasl_lock:
+                if not self.is_authenticated:
+                    with self._calling():
+                        await self._authenticate()
+        except TimeoutError:
+            raise Unavailable(f"{self.address} did not answer the authentication within {timeout_s:g} s.") from None
 
     @property
     def is_authenticated(self) -> bool:
         """Whether the server still knows this channel."""
         return self._sasl is not None and not self._sasl.done()
 
-    async def _authenticate(self, timeout_s: float) -> None:
+    async def _authenticate(self) -> None:
         from pyalluxio.wire.gen import sasl_pb2
 
         await self._follow_server()
@@ -160,14 +165,9 @@ class Channel:
         headers = ((HEADER, current_id() or new_id()),)
         stream = self._stub(rpc)(metadata=headers)
         try:
-            async with asyncio.timeout(timeout_s):
-                # A server without authentication may reply with an error before this is sent; the read below returns
-                # it.
-                await Stream(self, rpc, stream, raw=True, headers=headers).write_unless_ended(first)
-                reply = await stream.read()
-        except TimeoutError:
-            stream.cancel()
-            raise Unavailable(f"{self.address} did not answer the authentication within {timeout_s:g} s.") from None
+            # A server without authentication may reply with an error before this is sent; the read below returns it.
+            await Stream(self, rpc, stream, raw=True, headers=headers).write_unless_ended(first)
+            reply = await stream.read()
         except aio.AioRpcError as error:
             raise await self._explained(self._sasl_error(error), error) from error
         except asyncio.InvalidStateError:  # the stream had failed before the write

@@ -1,4 +1,4 @@
-"""A channel that is closed while its calls begin: a worker does that to the channel of a leader that has died."""
+"""Calls that begin on a channel to a dead or silent server end with the channel, or at their time limit."""
 
 from __future__ import annotations
 
@@ -50,3 +50,12 @@ async def test_a_call_ends_with_its_channel(address: str, name: str) -> None:
         await channel.close()
         await until(call.done)
         assert isinstance(call.exception(), Cancelled | Unavailable), f"closed after {steps} steps"
+
+
+async def test_waits_for_the_authentication_do_not_add_up(address: str) -> None:
+    """With a frozen master, each call took its turn: the hundredth failed after a hundred time limits."""
+    channel = Channel(address, ChannelOptions(auth_timeout_s=0.5))
+    calls = asyncio.gather(*(channel.unary(COMMIT, b"", None) for _ in range(200)), return_exceptions=True)
+    await until(calls.done)
+    assert all(isinstance(error, Unavailable) for error in calls.result())
+    await channel.close()
