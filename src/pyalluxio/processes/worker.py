@@ -240,7 +240,7 @@ async def _serve(conf: Configuration) -> None:
         pool.start()
         pages.status.processes = pool
         OF_THIS_PROCESS.serving_pids = pool.pids
-        storage = StorageCheck(blocks)
+        storage = StorageCheck(blocks, identity=identity)
         await _all_of(
             pool.watch(),
             reporting.run(),

@@ -23,10 +23,10 @@ import os
 import shutil
 import stat
 import threading
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from pyalluxio.errors import ConfigurationError, InvariantViolated
 from pyalluxio.ids import BlockId, SessionId
@@ -49,9 +49,11 @@ PROGRESS_S = 60.0
 
 _MEMORY_TYPES = ("tmpfs", "ramfs")
 _PROBE = "probe"
-_PROBES_MAX = 5
+_ATTEMPTS_MAX = 5
 # Errors that do not indicate a failing disk.
 _NOT_THE_DISK = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EINTR})
+
+_T = TypeVar("_T")
 
 
 class FoundBlock(NamedTuple):
@@ -79,6 +81,14 @@ def _in_order(found: Iterable[FoundBlock]) -> list[FoundBlock]:
     for block in found:
         groups.setdefault(block.block_id >> GROUP_BITS, []).append(block)
     return [block for key in sorted(groups) for block in sorted(groups[key])]
+
+
+def _despite_cleaners(work: Callable[[], _T]) -> _T:
+    """Repeat work that misses a file: another program may be deleting the folder right now."""
+    for _ in range(_ATTEMPTS_MAX - 1):
+        with suppress(FileNotFoundError):
+            return work()
+    return work()
 
 
 def is_in_use(directory: str | Path) -> bool:
@@ -154,12 +164,18 @@ class BlockFiles:
         Raises:   ConfigurationError: another worker uses the directory, it cannot be created, or it is too small.
         """
         path = self._directories[location]
-        try:
+
+        def attempt() -> list[FoundBlock]:
+            if location in self._locks:
+                os.close(self._locks.pop(location))
             self._make_folder(path)
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
             self._empty_temporary_folder(path)
             return _in_order(self._scan(location))
+
+        try:
+            return _despite_cleaners(attempt)
         except OSError as error:
             raise ConfigurationError(
                 f"Cannot use {path} for blocks: {error.strerror or error}. Make it writable for this user or change "
@@ -237,11 +253,9 @@ class BlockFiles:
         disk it may be missing because the disk is not mounted.
         """
         try:
-            for _ in range(_PROBES_MAX - 1):
-                with suppress(FileNotFoundError):  # another program may be deleting files right now
-                    self._probe(location)
-                    return None
-            self._probe(location)
+            _despite_cleaners(lambda: self._probe(location))
+        except ConfigurationError:
+            return "it was deleted, and another worker has taken its place"
         except OSError as error:
             return None if error.errno in _NOT_THE_DISK else str(error.strerror or error)
         return None

@@ -11,6 +11,7 @@ import logging
 import time
 
 from pyalluxio.errors import Unavailable
+from pyalluxio.worker.identity import Identity
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.store import Location
 
@@ -28,9 +29,15 @@ class StorageCheck:
     """Checks every directory periodically."""
 
     def __init__(
-        self, blocks: LocalBlocks, interval_s: float = INTERVAL_S, answers_within_s: float = ANSWERS_WITHIN_S
+        self,
+        blocks: LocalBlocks,
+        interval_s: float = INTERVAL_S,
+        answers_within_s: float = ANSWERS_WITHIN_S,
+        identity: Identity | None = None,
     ) -> None:
+        """identity  is written again into a directory that was emptied"""
         self._blocks = blocks
+        self._identity = identity or Identity(())
         self._interval_s = interval_s
         self._answers_within_s = answers_within_s
 
@@ -63,6 +70,8 @@ class StorageCheck:
             await self._blocks.lose(location, why)
         elif location in files.emptied:
             files.emptied.discard(location)
+            if self._identity.worker_id:
+                self._identity.keep(self._identity.worker_id, self._identity.cluster_id, self._blocks.post_to)
             await self.find_missing(location)
 
     async def run_lists(self) -> None:

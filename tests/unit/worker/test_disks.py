@@ -8,7 +8,8 @@ import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import Any
@@ -19,13 +20,14 @@ from pyalluxio.errors import ConfigurationError, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id_of_block
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
-from pyalluxio.worker.blocks import is_in_use
+from pyalluxio.worker.blocks import BlockFiles, is_in_use
 from pyalluxio.worker.identity import Identity
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.lowered_quota import ASKED_AT_ONCE, settle
 from pyalluxio.worker.storage_check import StorageCheck
 from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.tier_config import TierDirectory
+from tests.waiting import until
 
 WRITER = SessionId(5)
 OWN_ID = 7
@@ -111,6 +113,22 @@ async def test_a_wiped_memory_folder_is_used_again(in_memory: Path) -> None:
     blocks.close()
 
 
+def with_a_wipe(folder: Path, moment: int, work: Callable[[], Any]) -> tuple[Any, bool]:
+    """Delete a folder before one system call of `work`; return its result, and whether it made that many calls."""
+    calls = itertools.count()
+
+    def wipe(frame: FrameType, event: str, function: Any) -> None:
+        if event == "c_call" and function.__module__ == "posix" and next(calls) == moment:
+            shutil.rmtree(folder, ignore_errors=True)
+
+    sys.setprofile(wipe)
+    try:
+        result = work()
+    finally:
+        sys.setprofile(None)
+    return result, next(calls) > moment
+
+
 @pytest.mark.parametrize("is_wiped_before", [False, True])
 def test_a_wipe_at_any_moment_of_the_check(in_memory: Path, is_wiped_before: bool) -> None:
     """The worker took a folder that vanished between two system calls for a failed disk, and ended."""
@@ -120,23 +138,52 @@ def test_a_wipe_at_any_moment_of_the_check(in_memory: Path, is_wiped_before: boo
         (where,) = blocks.store.locations
         if is_wiped_before:
             shutil.rmtree(in_memory / "user")
-        calls = itertools.count()
-
-        def wipe(frame: FrameType, event: str, function: Any, moment: int = moment, calls: Any = calls) -> None:
-            if event == "c_call" and function.__module__ == "posix" and next(calls) == moment:
-                shutil.rmtree(in_memory / "user", ignore_errors=True)
-
-        sys.setprofile(wipe)
-        try:
-            why = blocks.files.problem(where)
-        finally:
-            sys.setprofile(None)
+        why, was_wiped = with_a_wipe(in_memory / "user", moment, partial(blocks.files.problem, where))
         assert (why, blocks.files.problem(where)) == (None, None), f"wiped before call {moment}"
         assert is_in_use(found[0].path)
         blocks.close()
-        if next(calls) <= moment:
+        if not was_wiped:
             break
     assert moment > 5
+
+
+async def test_a_wipe_at_any_moment_of_the_start(in_memory: Path) -> None:
+    """`process start` over ssh ends its session, and with it the files, just while the worker starts."""
+    found = directories(in_memory, "user")
+    for moment in itertools.count():
+        earlier = open_blocks(found)
+        await put(earlier, block_id(moment + 1, 0), 1)
+        (where,) = earlier.store.locations
+        earlier.close()
+        files = BlockFiles({where: found[0].path})
+        _, was_wiped = with_a_wipe(in_memory / "user", moment, partial(files.open, where, 1000))
+        assert files.problem(where) is None and is_in_use(found[0].path), f"wiped before call {moment}"
+        files.close()
+        if not was_wiped:
+            break
+    assert moment > 5
+
+
+async def test_a_wiped_folder_names_its_cluster_again(in_memory: Path) -> None:
+    """Restarted without that, the worker would bring its new blocks into any cluster."""
+    found = directories(in_memory, "user")
+    blocks, identity = open_blocks(found), Identity(found)
+    identity.keep(OWN_ID, "ours")
+    shutil.rmtree(in_memory / "user")
+    await StorageCheck(blocks, identity=identity).look()
+    await until(lambda: Identity(found).cluster_id == "ours")
+    assert Identity(found).worker_id == OWN_ID
+    blocks.close()
+
+
+async def test_a_wiped_folder_that_another_worker_took_is_given_up(in_memory: Path) -> None:
+    blocks = open_blocks(directories(in_memory, "a", "b"))
+    shutil.rmtree(in_memory / "a")
+    other = open_blocks(directories(in_memory, "a"))
+    await StorageCheck(blocks).look()
+    assert blocks.lost_storage == {"SSD": [f"{in_memory}/a/alluxioworker"]}
+    other.close()
+    blocks.close()
 
 
 async def test_a_wipe_is_noticed_although_a_writer_was_faster(in_memory: Path) -> None:
