@@ -9,7 +9,7 @@ x-properties: &properties
   ALLUXIO_USER_FILE_WRITETYPE_DEFAULT: CACHE_THROUGH
   ALLUXIO_USER_SHORT_CIRCUIT_ENABLED: "false"
   # A container that returns with a new address leaves silent connections behind.
-  ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME: 30s
+  ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME: 15s
   ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIMEOUT: 10s
 
 x-process: &process

@@ -23,7 +23,7 @@ properties:
   # A file is in the under storage when its writer closes it, so no pod has the only copy.
   alluxio.user.file.writetype.default: CACHE_THROUGH
   # A lost pod leaves silent connections behind, since its successor has another address.
-  alluxio.user.network.streaming.keepalive.time: 30s
+  alluxio.user.network.streaming.keepalive.time: 15s
   alluxio.user.network.streaming.keepalive.timeout: 10s
 
 # Existing ReadWriteMany claims for all masters and workers: [{name: CLAIM, path: /mnt/ufs}]
