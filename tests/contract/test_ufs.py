@@ -8,6 +8,7 @@ import errno
 import grp
 import os
 import pwd
+import random
 import re
 import socket
 import stat
@@ -112,6 +113,17 @@ class UfsContract:
                 assert await reader.read(3000) == b"old" * 999
         async with await store.open_reader(f"{root}/f") as reader:
             assert reader.content_hash != status.content_hash
+
+    async def test_pieces_as_they_come_make_up_the_file(self, store: Ufs, root: str) -> None:
+        """A worker writes each piece to a block's file, and may keep it while the next one arrives."""
+        data = random.Random(1).randbytes(3 << 20)
+        await put(store, f"{root}/f", data)
+        async with await store.open_reader(f"{root}/f", 7) as reader:
+            pieces: list[bytes | memoryview] = [await reader.read(5)]
+            while piece := await reader.read_some(700_000):
+                pieces.append(piece)
+        assert max(map(len, pieces)) <= 700_000
+        assert b"".join(pieces) == data[7:]
 
     async def test_file_is_invisible_until_closed(self, store: Ufs, root: str) -> None:
         """Half a file under its final name would be loaded as the whole one after a crash."""

@@ -103,6 +103,10 @@ class UfsReader(ABC):
         Raises:   UfsFileChanged: the file was written to since it was opened.
         """
 
+    async def read_some(self, length_max: int) -> bytes | memoryview:
+        """Return as many of the next bytes as need no copy, none only at the end of the file; raises as `read`."""
+        return await self.read(length_max)
+
     @abstractmethod
     async def close(self) -> None:
         """Release the reader's resources; a second call does nothing."""

@@ -286,28 +286,20 @@ class _Reader(UfsReader):
         self._rest = memoryview(b"")
 
     async def read(self, length: int) -> bytes:
-        if not self._rest:
-            self._rest = memoryview(await self._next())
-        if len(self._rest) == length and isinstance(self._rest.obj, bytes) and len(self._rest.obj) == length:
-            whole, self._rest = self._rest.obj, memoryview(b"")
-            return whole
         pieces = []
-        while length > 0 and self._rest:
-            pieces.append(self._rest[:length])
-            self._rest = self._rest[length:]
-            length -= len(pieces[-1])
-            if length and not self._rest:
-                self._rest = memoryview(await self._next())
+        while length > 0 and (piece := await self.read_some(length)):
+            pieces.append(piece)
+            length -= len(piece)
         return b"".join(pieces)
 
-    async def _next(self) -> bytes:
-        if self._stream is None:
-            return b""
-        try:
-            return bytes(await self._objects._call(anext(self._stream), self._key))
-        except StopAsyncIteration:
-            self._stream = None
-            return b""
+    async def read_some(self, length_max: int) -> memoryview:
+        if not self._rest and self._stream is not None:
+            try:
+                self._rest = memoryview(await self._objects._call(anext(self._stream), self._key))
+            except StopAsyncIteration:
+                self._stream = None
+        piece, self._rest = self._rest[:length_max], self._rest[length_max:]
+        return piece
 
     async def close(self) -> None:
         self._stream = None

@@ -154,8 +154,7 @@ class _FetchedBlock:
         self._metrics = metrics
 
     async def response(self, length_max: int) -> bytes:
-        data = await self._follower.read(_stored_chunk_bytes(length_max, self._metrics))
-        return read_response(data) if data else b""
+        return await self._follower.response(_stored_chunk_bytes(length_max, self._metrics))
 
     async def finish(self) -> None:
         await self._follower.finish()

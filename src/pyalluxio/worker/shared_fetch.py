@@ -20,7 +20,9 @@ from typing import NamedTuple
 
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, UfsFileChanged
 from pyalluxio.ids import BlockId
+from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.block_io import ReadFile, write_all
 from pyalluxio.worker.disk import Disk
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -30,7 +32,7 @@ from pyalluxio.worker.ufs_blocks import UfsBlockReader, UfsBlocks
 
 log = logging.getLogger(__name__)
 
-PIECE_BYTES = 1 << 20
+PIECE_BYTES_MAX = 2 << 20
 # A connection to S3 delivers this in about three times the wait for its first byte.
 RANGE_BYTES = 4 << 20
 CONNECTIONS_PER_BLOCK_MAX = 16
@@ -80,21 +82,33 @@ class Follower:
         self._fetch = fetch
         self._metrics = metrics
         self._position = 0
+        self._file: ReadFile | None = None
         self._own: UfsBlockReader | None = None
 
-    async def read(self, length_max: int) -> bytes:
-        """Return the next bytes; none at the end."""
-        fetch, rest = self._fetch, self._fetch.block.length_bytes - self._position
-        if not rest:
+    async def response(self, length_max: int) -> bytes:
+        """Return a ReadResponse with the next bytes; b"" at the end."""
+        rest = self._fetch.block.length_bytes - self._position
+        length = min(length_max, rest)
+        if not length:
             return b""
-        data = b"" if self._own else await fetch.read(self._position, length_max)
-        if not data:
-            self._own = self._own or await fetch.open(self._position, rest)
-            data = await self._own.read(min(length_max, rest))
-            self._metrics.add(counters.BYTES_READ_PER_UFS, len(data), self._own.mount_uri)
-        self._position += len(data)
-        self._metrics.add(counters.BYTES_READ_REMOTE, len(data))
-        return data
+        response = None if self._own else await self._from_copy(length)
+        if response is None:
+            self._own = self._own or await self._fetch.open(self._position, rest)
+            response = read_response(await self._own.read(length))
+            self._metrics.add(counters.BYTES_READ_PER_UFS, length, self._own.mount_uri)
+        self._position += length
+        self._metrics.add(counters.BYTES_READ_REMOTE, length)
+        return response
+
+    async def _from_copy(self, length: int) -> bytes | None:
+        if not await self._fetch.reaches(self._position + length):
+            return None
+        self._file = self._file or self._fetch.file()
+        try:
+            return await self._file.response(self._position, length)
+        except AlluxioError as error:
+            log.warning("The new copy of block %d cannot be read: %s", self._fetch.block.block_id, error)
+            return None
 
     async def finish(self) -> None:
         """Wait until the copy is committed, so that the next read finds it. Raises UfsFileChanged."""
@@ -121,25 +135,25 @@ class _Fetch:
         self._has_news = asyncio.Event()
         self._first: UfsBlockReader | None = None
         self._disk: Disk
+        self._path = ""
         self._descriptor = -1
         self._locked: CommittedBlock | None = None
         self.task = asyncio.create_task(self._run(), name=f"fetch-{block.block_id}")
         self.task.add_done_callback(self._ended)
 
-    async def read(self, position: int, length_max: int) -> bytes:
-        """Return bytes as soon as they are there; none if they will not come. Raises UfsFileChanged."""
-        while position >= self._ready_bytes:
+    async def reaches(self, end: int) -> bool:
+        """Wait until the file has all bytes before `end`; return False if it never will. Raises UfsFileChanged."""
+        while self._ready_bytes < end:
             if self.task.done():
                 self.task.result()
-                return b""
+                return False
             self._has_news.clear()
             await self._has_news.wait()
-        length = min(length_max, self._ready_bytes - position)
-        try:
-            return await self._disk.transfer(os.pread, self._descriptor, length, position)
-        except (AlluxioError, OSError) as error:
-            log.warning("The new copy of block %d cannot be read: %s", self.block.block_id, error)
-            return b""
+        return True
+
+    def file(self) -> ReadFile:
+        """Return the file for one reader. Do not close it: all readers share its descriptor."""
+        return ReadFile(self._disk, self._descriptor, self._path)
 
     async def open(self, start: int, length: int) -> UfsBlockReader:
         """Open a range. Raises UfsFileChanged: it is of another version than the first one."""
@@ -182,7 +196,7 @@ class _Fetch:
         blocks, metrics, block_id, session = self._owner.blocks, self._owner.metrics, self.block.block_id, new_session()
         metrics.add(counters.BLOCKS_READ_UFS)
         try:
-            path = await blocks.create(session, block_id, self.block.length_bytes)
+            path = self._path = await blocks.create(session, block_id, self.block.length_bytes)
             self._disk = blocks.disk_of_temporary(session, block_id)
             self._descriptor = await self._disk.transfer(os.open, path, os.O_RDWR | os.O_CLOEXEC, unclaimed=os.close)
             await self._fill()
@@ -225,17 +239,14 @@ class _Fetch:
 
     async def _copy(self, start: int, end: int) -> None:
         async with await self.open(start, end - start) as source:
-            for position in range(start, end, PIECE_BYTES):
-                piece = await source.read(min(PIECE_BYTES, end - position))
+            position = start
+            while position < end:
+                piece = await source.read_some(min(PIECE_BYTES_MAX, end - position))
                 self._owner.metrics.add(counters.BYTES_READ_PER_UFS, len(piece), source.mount_uri)
-                await self._disk.transfer(_write_all, self._descriptor, piece, position)
+                await self._disk.transfer(write_all, self._descriptor, piece, position)
                 self._ends[position] = position + len(piece)
+                position += len(piece)
+                del piece  # before the next one arrives
                 while self._ready_bytes in self._ends:
                     self._ready_bytes = self._ends.pop(self._ready_bytes)
                     self._has_news.set()
-
-
-def _write_all(descriptor: int, data: bytes, position: int) -> None:
-    written = 0
-    while written < len(data):
-        written += os.pwrite(descriptor, memoryview(data)[written:], position + written)

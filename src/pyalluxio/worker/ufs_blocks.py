@@ -6,13 +6,17 @@ still has its path. A difference ends the read with OUT_OF_RANGE, upon which cli
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from types import TracebackType
+from typing import TypeVar
 
 from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.ufs import UfsReader
 from pyalluxio.worker.known_files import Checked, KnownFiles
 from pyalluxio.worker.ufs_mounts import UfsMounts
+
+_Data = TypeVar("_Data", bound=bytes | memoryview)
 
 
 class UfsBlocks:
@@ -87,10 +91,17 @@ class UfsBlockReader:
 
         Raises:   UfsFileChanged: the file was changed meanwhile, which was reported to the master.
         """
+        return await self._at_least(length, self._source.read(length))
+
+    async def read_some(self, length_max: int) -> bytes | memoryview:
+        """Return 1 to `length_max` of the next bytes, without copying them; raises as `read`."""
+        return await self._at_least(1, self._source.read_some(length_max))
+
+    async def _at_least(self, length: int, reading: Awaitable[_Data]) -> _Data:
         try:
-            data = await self._source.read(length)
+            data = await reading
             if len(data) < length:
-                raise _too_short(self._path, f"{length - len(data)} bytes fewer than when it was opened")
+                raise _too_short(self._path, "it ended before the length that it had when it was opened")
         except UfsFileChanged:
             if self._checked is not None:
                 await self._files.report(self._checked)

@@ -13,6 +13,7 @@ import pytest
 
 from pyalluxio.errors import NotFound, OutOfRange
 from pyalluxio.worker import shared_fetch
+from pyalluxio.worker.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.ufs_blocks import UfsBlockReader, UfsBlocks
 from tests.unit.worker.harness import WorkerUnderTest, running_worker
 from tests.waiting import until
@@ -55,7 +56,7 @@ async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     monkeypatch.setattr(UfsBlocks, "open", open_range)
     monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
     monkeypatch.setattr(shared_fetch, "RANGE_BYTES", 100)
-    monkeypatch.setattr(shared_fetch, "PIECE_BYTES", 30)
+    monkeypatch.setattr(shared_fetch, "PIECE_BYTES_MAX", 30)
     monkeypatch.setattr(shared_fetch, "BORROWED_MAX", 3)
     async with running_worker(tmp_path) as worker:
         (worker.ufs / "file").write_bytes(CONTENT)
@@ -106,14 +107,27 @@ async def test_a_missing_object_is_reported(bucket: Bucket) -> None:
 
 
 async def test_a_full_disk_costs_only_the_copy(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
-    write_all = shared_fetch._write_all
-
     def until_full(descriptor: int, data: bytes, position: int) -> None:
         if position >= 630:
             raise OSError(errno.ENOSPC, "No space left on device")
         write_all(descriptor, data, position)
 
-    monkeypatch.setattr(shared_fetch, "_write_all", until_full)
+    monkeypatch.setattr(shared_fetch, "write_all", until_full)
     bucket.answers.set()
     assert await bucket.read() == CONTENT
     await bucket.until_nothing_is_left()
+
+
+async def test_an_unreadable_copy_is_bypassed(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disk fails in the middle of a block; the rest comes from the bucket, from the same position."""
+    response = ReadFile.response
+
+    async def until_broken(self: ReadFile, offset: int, length: int) -> bytes:
+        if offset >= 640:
+            raise failed(OSError(errno.EIO, "Input/output error"), self.path)
+        return await response(self, offset, length)
+
+    monkeypatch.setattr(ReadFile, "response", until_broken)
+    bucket.answers.set()
+    assert await bucket.read() == CONTENT
+    assert 640 in bucket.requested
