@@ -75,14 +75,14 @@ class ServerProcess:
         assert self.process is not None
         return self.process.pid
 
-    def spawn(self) -> None:
-        """Start the process and return at once."""
+    def spawn(self, once: Mapping[str, str] | None = None) -> None:
+        """Start the process and return at once; `once` are defaults of properties for this start only."""
         assert self.process is None or self.process.poll() is not None, "it runs already"
         self.home.mkdir(parents=True, exist_ok=True)
         self._ready_file.unlink(missing_ok=True)
         is_own_worker = self.role == "worker" and self.source is None
         properties = {PROCESSES: WORKER_PROCESSES, **self.properties} if is_own_worker else self.properties
-        environ = environment(properties) | {ready.READY_FILE_VARIABLE: str(self._ready_file)}
+        environ = environment({**(once or {}), **properties}) | {ready.READY_FILE_VARIABLE: str(self._ready_file)}
         if self.source is not None:
             environ["PYTHONPATH"] = str(self.source)
         with self.output.open("ab") as output:
@@ -255,7 +255,9 @@ def running(
     format_journal(process.properties["alluxio.master.journal.folder"])
     cluster = Cluster(folder, client, process)
     try:
-        process.start()
+        # A new cluster has no blocks to wait for; its safe mode would only delay the first calls.
+        process.spawn({"alluxio.master.worker.connect.wait.time": "1s"} if workers else None)
+        process.wait_until_ready()
         for _ in range(workers):
             cluster.add_worker(worker)
         yield cluster
