@@ -126,6 +126,7 @@ def test_one_worker_gets_everything(cluster: Cluster) -> None:
     assert set.intersection(*holders), "no worker has all of them"
 
 
+@pytest.mark.full
 @pytest.mark.java
 def test_the_official_shell_submits_watches_and_stops(cluster: Cluster, shells: OfficialShells) -> None:
     """Its request is a serialised Java object, and its user sees only what the master reports."""

@@ -90,6 +90,7 @@ def test_the_official_shell_reads_the_same(masters: Quorum, around: Cluster, she
     assert sum(" STANDBY " in line for line in summary) == 2
 
 
+@pytest.mark.full
 @pytest.mark.java
 async def test_the_official_doctor_names_the_same_servers(
     masters: Quorum, around: Cluster, shells: OfficialShells

@@ -162,6 +162,7 @@ async def test_the_only_master_gives_its_state_to_no_one(tmp_path: Path) -> None
         await channel.close()
 
 
+@pytest.mark.full
 @pytest.mark.java
 def test_the_official_client_speaks_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Alluxio 2.9 leaves certificates to a class that it does not bring: ours is in the documents, to be compiled."""
