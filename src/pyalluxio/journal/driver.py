@@ -48,7 +48,7 @@ from pyalluxio.journal.inbox import (
 )
 from pyalluxio.journal.options import TICK_MS, JournalOptions
 from pyalluxio.journal.progress_watch import ProgressWatch
-from pyalluxio.journal.quorum.membership import Membership, members_at, with_priorities
+from pyalluxio.journal.quorum.membership import Membership, check_unchanged, members_at, with_priorities
 from pyalluxio.journal.status import (
     JournalStatus,
     LeaderlessWatch,
@@ -284,6 +284,8 @@ class Driver:
             if isinstance(stimulus, Read):
                 core.read_index(self._context)
             elif isinstance(stimulus, ChangeMembers):
+                if core.role is Role.LEADER and stimulus.instead_of is not None:
+                    check_unchanged(core.configuration.peers, stimulus.instead_of)
                 core.change_configuration(self._context, members_at(core.configuration.peers, stimulus.addresses))
             elif isinstance(stimulus, SetPriorities):
                 peers = with_priorities(core.configuration.peers, stimulus.priorities)

@@ -39,9 +39,13 @@ class StateDurable(Struct):
 
 
 class ChangeMembers(Struct):
-    """The complete new list, `host:port` each; existing members keep their priority."""
+    """The complete new list, `host:port` each; existing members keep their priority.
+
+    instead_of  the members that it replaces; None: any
+    """
 
     addresses: tuple[str, ...]
+    instead_of: frozenset[str] | None
     future: Token
 
 

@@ -350,18 +350,24 @@ class JournalNode:
         driver = self._driver
         return driver is not None and self._clock() < driver.lease_clock.deadline_s
 
-    def change_members(self, addresses: Sequence[str]) -> asyncio.Future[None]:
+    def change_members(
+        self, addresses: Sequence[str], *, instead_of: Sequence[str] | None = None
+    ) -> asyncio.Future[None]:
         """Make `addresses` (`host:port` of the journals, the complete new list) the members of the quorum.
 
         Resolves once the new list is committed. New members first receive the log, so they have to be running; known
         ones keep their priority. A leader that is left out hands over at the end.
+
+        instead_of  the members from which the new list was made. If they have changed since, that list would undo the
+                    other change, and is refused with ReconfigurationInProgress.
 
         It fails with NotLeader (also when the leadership is lost meanwhile: the next leader decides), InvalidArgument
         (an empty list, a member twice), ReconfigurationInProgress, FailedPrecondition (a transfer is under way, or a
         member that stays is recovering), ReconfigurationTimeout (a new member does not answer; nothing changed),
         Unavailable (the journal stopped).
         """
-        return self._ask(lambda future: ChangeMembers(tuple(addresses), future))
+        expected = None if instead_of is None else frozenset(instead_of)
+        return self._ask(lambda future: ChangeMembers(tuple(addresses), expected, future))
 
     def set_priorities(self, priorities: Mapping[str, int]) -> asyncio.Future[None]:
         """Change the priorities of members, `{"host:port": priority}`; unlisted ones keep theirs.

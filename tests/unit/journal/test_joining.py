@@ -17,6 +17,7 @@ from tests.waiting import until
 from pyalluxio import errors
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.quorum.joining import ORDERED, Joining
+from pyalluxio.journal.quorum.membership import check_unchanged
 from pyalluxio.journal.quorum.who_may_join import WhoMayJoin
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
@@ -54,9 +55,10 @@ class FakeMember:
     def status(self) -> JournalStatus:
         return self.status_now
 
-    async def change_members(self, addresses: Sequence[str]) -> None:
+    async def change_members(self, addresses: Sequence[str], *, instead_of: Sequence[str]) -> None:
         if self.failures:
             raise self.failures.pop(0)
+        check_unchanged(self.status_now.configuration.peers, {*instead_of})
         self.acts.append(list(addresses))
         peers = tuple(map(Peer.at, addresses))
         self.status_now = replace(self.status_now, configuration=Configuration(peers))
@@ -306,9 +308,9 @@ async def test_who_is_let_in_waits_for_a_slow_leader() -> None:
     may_add = asyncio.Event()
 
     class SlowLeader(FakeMember):
-        async def change_members(self, addresses: Sequence[str]) -> None:
+        async def change_members(self, addresses: Sequence[str], *, instead_of: Sequence[str]) -> None:
             await may_add.wait()
-            await super().change_members(addresses)
+            await super().change_members(addresses, instead_of=instead_of)
 
     async def invite() -> None:
         invited.add(STRANGER)

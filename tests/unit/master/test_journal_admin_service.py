@@ -70,7 +70,8 @@ class FakeQuorum:
         await self.gate.wait()
         self._act("transfer", target)
 
-    async def change_members(self, addresses: Sequence[str]) -> None:
+    async def change_members(self, addresses: Sequence[str], *, instead_of: Sequence[str]) -> None:
+        assert instead_of == [peer.address for peer in self.state.configuration.peers]
         if self.changes_under_way:
             self.changes_under_way -= 1
             if not self.changes_under_way and self.after_them is not None:

@@ -8,11 +8,11 @@ was removed: these do not count until a leader treats it as a voter.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import NotFound
+from pyalluxio.errors import NotFound, ReconfigurationInProgress
 from pyalluxio.journal.disk.disk import Disk
 from pyalluxio.raft.core import Core
 from pyalluxio.raft.messages import NO_INDEX, AppendRequest, InstallSnapshotRequest, Message, Peer, PeerId, Role
@@ -75,6 +75,13 @@ class Membership:
                 message.sender,
             )
         return True
+
+
+def check_unchanged(present: Sequence[Peer], expected: Set[str]) -> None:
+    """Raise ReconfigurationInProgress unless the members have exactly the `expected` addresses."""
+    addresses = [peer.address for peer in present]
+    if {*addresses} != expected:
+        raise ReconfigurationInProgress(f"The members have just changed to {', '.join(addresses)}; try again.")
 
 
 def members_at(present: Sequence[Peer], addresses: Sequence[str]) -> tuple[Peer, ...]:

@@ -64,7 +64,7 @@ class Member(Protocol):
     """The member that is administered; `JournalNode` is one. Called on its event loop."""
 
     def status(self) -> JournalStatus: ...
-    def change_members(self, addresses: Sequence[str]) -> Awaitable[None]: ...
+    def change_members(self, addresses: Sequence[str], *, instead_of: Sequence[str]) -> Awaitable[None]: ...
     def set_priorities(self, priorities: Mapping[str, int]) -> Awaitable[None]: ...
     def transfer_leadership(self, target: str | None, timeout_s: float) -> Awaitable[None]: ...
 
@@ -176,7 +176,7 @@ class RatisServices:
         await self._check_newcomers([newcomer], members, query.addQuorumServerRequest.featureLevel)
         log.info("%s asks to become a member of the quorum.", newcomer)
         try:
-            await self._ready_member().change_members([*members, newcomer])
+            await self._ready_member().change_members([*members, newcomer], instead_of=members)
         except errors.AlluxioError:
             # It had nearly joined and asks again, which a removed member may not.
             self._invite(newcomer)
@@ -247,7 +247,7 @@ class RatisServices:
             None,
         )
         if wanted.keys() != current.keys():
-            await member.change_members(list(wanted))
+            await member.change_members(list(wanted), instead_of=list(current))
         if any(peer.priority != wanted.get(peer.address) for peer in self._status().configuration.peers):
             await member.set_priorities(wanted)
         return self._client_reply(request.rpcRequest, success=True, status=self._status())

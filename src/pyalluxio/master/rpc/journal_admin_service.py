@@ -49,7 +49,7 @@ class Quorum(Protocol):
 
     def status(self) -> JournalStatus: ...
     def transfer_leadership(self, target: str | None, timeout_s: float) -> Awaitable[None]: ...
-    def change_members(self, addresses: Sequence[str]) -> Awaitable[None]: ...
+    def change_members(self, addresses: Sequence[str], *, instead_of: Sequence[str]) -> Awaitable[None]: ...
     def set_priorities(self, priorities: Mapping[str, int]) -> Awaitable[None]: ...
 
 
@@ -182,7 +182,7 @@ class JournalMasterClientService:
             if not rest:
                 raise FailedPrecondition(f"{target} is the only member: without it there is no journal.")
             try:
-                await self._quorum.change_members(rest)
+                await self._quorum.change_members(rest, instead_of=_addresses(status))
                 break
             except ReconfigurationInProgress:
                 # A newcomer that cannot be added retries continuously; this change can begin between two attempts.
