@@ -155,12 +155,12 @@ class AsyncFileReader:
                 await self._fill(view)
             return content.getvalue()
 
-        return await self._in_order(read)
+        return await self._in_order(read, count)
 
     async def readinto(self, buffer: Any) -> int:
         """Fill `buffer` from the position; return the number of bytes read, less than its size only at the end."""
         view = writable_view(buffer)
-        return await self._in_order(lambda: self._fill(view[: max(0, self.length - self._position)]))
+        return await self._in_order(lambda: self._fill(view[: max(0, self.length - self._position)]), len(view))
 
     async def chunks(self) -> AsyncIterator[memoryview]:
         """Yield the rest of the file in pieces, as they arrive."""
@@ -175,14 +175,20 @@ class AsyncFileReader:
         """Return `count` bytes from `offset`, fewer only at the end; keeps the position. Many tasks may call it."""
         if offset < 0 or count < 0:
             raise InvalidArgument(f"Cannot read {count} bytes at {offset}: both must be 0 or more.")
-        return await self._begin(lambda: self._pread(offset, count), is_in_any_version=offset == 0)
+        return await self._begin(lambda: self._pread(offset, count), partial(self._fits_range, offset, count))
 
     async def pread_into(self, offset: int, buffer: Any) -> int:
         """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. Otherwise as `pread`."""
         if offset < 0:
             raise InvalidArgument(f"Cannot read at {offset}: positions begin at 0.")
         view = writable_view(buffer)
-        return await self._begin(lambda: self._pread_into(offset, view), is_in_any_version=offset == 0)
+        return await self._begin(lambda: self._pread_into(offset, view), partial(self._fits_range, offset, len(view)))
+
+    async def read_start(self, count: int) -> bytes:
+        """Return the first `count` bytes. Unlike `pread`, also of a longer version that has replaced the file."""
+        if count < 0:
+            raise InvalidArgument(f"Cannot read the first {count} bytes: the number must be 0 or more.")
+        return await self._begin(lambda: self._pread(0, count))
 
     async def read_end(self, count: int, skipped: int = 0) -> bytes:
         """Return the `count` bytes before the last `skipped` ones; the first ones of a shorter file. As `pread`."""
@@ -256,9 +262,13 @@ class AsyncFileReader:
 
     # --- sequential -------------------------------------------------------------------------------------------------
 
-    async def _in_order(self, read: Callable[[], Awaitable[_T]]) -> _T:
-        """Return the result of a sequential read; if it fails, the position is restored."""
+    async def _in_order(self, read: Callable[[], Awaitable[_T]], count: int = -1) -> _T:
+        """Return the result of a sequential read of `count` bytes; if it fails, the position is restored."""
         start = self._position
+
+        def fits(new_length: int) -> bool:
+            # Who asks for exactly the old length would take the first bytes of a longer file for all of it.
+            return start > 0 or not count == self.length < new_length
 
         async def from_start() -> _T:
             try:
@@ -267,21 +277,27 @@ class AsyncFileReader:
                 self._position = start
                 raise
 
-        return await self._begin(from_start)
+        return await self._begin(from_start, fits)
 
-    async def _begin(self, read: Callable[[], Awaitable[_T]], *, is_in_any_version: bool = True) -> _T:
+    def _fits_range(self, offset: int, count: int, new_length: int) -> bool:
+        """Return whether a range may come from a new version, although the next ones are planned by the old length."""
+        return offset == 0 and (new_length == self.length or new_length <= count)
+
+    async def _begin(self, read: Callable[[], Awaitable[_T]], fits: Callable[[int], bool] = lambda _: True) -> _T:
         """Return the result of `read`. If the file was replaced before any of it was returned, read the new version.
 
         That works only at a position that every version has: the start, or one counted from the end. Any other may have
         been computed from the old version.
+
+        fits  returns whether the result may come from a version of that length
         """
         self._reads += 1
         try:
             try:
                 result = await read()
             except FileReplaced as replaced:
-                is_at_such_place = is_in_any_version and (self._position == 0 or self._from_end is not None)
-                if self._has_begun or self._reads > 1 or not is_at_such_place:
+                is_at_such_place = self._position == 0 or self._from_end is not None
+                if self._has_begun or self._reads > 1 or not is_at_such_place or not fits(replaced.now.length):
                     raise
                 await self._open_again(replaced)
                 result = await read()

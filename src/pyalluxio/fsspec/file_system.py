@@ -494,7 +494,9 @@ async def _range(file: AsyncFileReader, start: int | None, end: int | None) -> b
     """Return the bytes of a slice, whose ends may be counted from the end of the file."""
     first, behind, _ = slice(start, end).indices(file.length)
     if first == 0 and behind == file.length:
-        return await file.read()
+        return (await file.read())[start:end]  # it may be a new version by now
+    if not start and end == behind:
+        return await file.read_start(behind)
     return await file.pread(first, max(0, behind - first))
 
 

@@ -103,7 +103,9 @@ class Contents:
         Raises:   as `opened`; TimeoutError: no worker has answered.
         """
         async with self.opened(path, user) as reader, asyncio.timeout(ANSWER_S):
-            return await (reader.read_end(size_bytes, offset) if from_end else reader.pread(offset, size_bytes))
+            if from_end:
+                return await reader.read_end(size_bytes, offset)
+            return await (reader.pread(offset, size_bytes) if offset else reader.read_start(size_bytes))
 
     @asynccontextmanager
     async def opened(self, path: str, user: str = VISITOR) -> AsyncIterator[AsyncFileReader]:

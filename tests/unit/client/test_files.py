@@ -319,6 +319,30 @@ async def test_bytes_of_two_versions_are_never_mixed(way: str, length: int | Non
                 await file.read()
 
 
+@pytest.mark.parametrize("way", ["pread", "pread of a part", "pread_into", "read", "readinto", "read_start"])
+async def test_a_longer_successor_is_not_cut_to_the_old_length(way: str) -> None:
+    """Who reads by the length from `open` would take the first half of the new file for all of it."""
+    new = bytes(2 * len(DATA))
+    async with small_cluster() as cluster:
+        await write(cluster, "/f", DATA, "THROUGH")
+        async with await cluster.fs.open_file("/f") as file:
+            length = file.length
+            cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
+            await cluster.fs.write_bytes("/f", new, write_type="THROUGH", block_size_bytes=BLOCK, overwrite=True)
+            if way == "read_start":  # as `fs head` does, which knows no length
+                assert await file.read_start(100) == new[:100]
+                return
+            reads = {
+                "pread": lambda: file.pread(0, length + 1),
+                "pread of a part": lambda: file.pread(0, length // 2),
+                "pread_into": lambda: file.pread_into(0, bytearray(length)),
+                "read": lambda: file.read(length),
+                "readinto": lambda: file.readinto(bytearray(length)),
+            }
+            with pytest.raises(OutOfRange, match="/f was replaced while it was read"):
+                await reads[way]()
+
+
 @pytest.mark.parametrize("length", [len(DATA), 2 * len(DATA), 100], ids=["same", "longer", "shorter"])
 @pytest.mark.parametrize("way", ["seek", "read_end", "middle", "positioned"])
 async def test_the_end_of_a_file_that_was_replaced(way: str, length: int) -> None:

@@ -23,7 +23,7 @@ async def test_a_file_that_is_replaced_before_its_first_read() -> None:
         file = await asyncio.to_thread(fs.open, "/f")
         await cluster.fs.write_bytes("/f", NEW, write_type="THROUGH", overwrite=True)
         cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
-        with pytest.raises(OutOfRange, match=r"/f had 300 bytes when it was opened, and was replaced by a file of 600"):
+        with pytest.raises(OutOfRange, match=r"/f was replaced .* of 300 bytes was opened, now it is .* of 600 bytes"):
             await asyncio.to_thread(file.read)
         assert await asyncio.to_thread(fs.cat, "/f") == NEW
         await asyncio.to_thread(file.close)

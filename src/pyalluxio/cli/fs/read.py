@@ -75,7 +75,7 @@ def _show_end(invocation: Invocation, words: tuple[str, ...], count: str, *, at_
 
     async def show(fs: AsyncFileSystem, path: str) -> None:
         async with await fs.open_file(path) as file:
-            sys.stdout.buffer.write(await (file.pread(0, wanted) if at_start else file.read_end(wanted)))
+            sys.stdout.buffer.write(await (file.read_start(wanted) if at_start else file.read_end(wanted)))
         sys.stdout.buffer.flush()
 
     return run_each(invocation, words, show)
