@@ -34,6 +34,7 @@ class FileReader(io.RawIOBase):
     @property
     def status(self) -> FileInfo:
         """The file as it was when opened."""
+        _ = self._core.length  # the caller may plan its reads by it
         return self._core.status
 
     def readable(self) -> bool:

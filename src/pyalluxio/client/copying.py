@@ -215,7 +215,7 @@ async def copy_content(
     async def fill(writer: AsyncFileWriter) -> None:
         nonlocal copied_bytes
         written.add(writer.status.file_id)
-        writer.expect(reader.length)
+        writer.expect(reader.status.length)
         advance(-copied_bytes)  # a worker died
         copied_bytes = 0
         reader.seek(0)

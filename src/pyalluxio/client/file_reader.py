@@ -97,7 +97,7 @@ class AsyncFileReader:
         self._read_type = read_type
         self._position = 0
         self._from_end: int | None = None  # the position, if the caller counted it from the end
-        self._has_returned_end = False  # the caller may compute positions with the length
+        self._has_told_length = False  # the caller may compute positions with the length
         self._outdated: FileReplaced | None = None  # such positions are those of an earlier version
         self._failed: set[WorkerAddress] = set()
         self._worker_error: AlluxioError | None = None
@@ -116,7 +116,8 @@ class AsyncFileReader:
 
     @property
     def length(self) -> int:
-        """Bytes in the file."""
+        """Bytes in the file. From then on, reads of a given size are not continued in a longer version."""
+        self._has_told_length = True
         return self.status.length
 
     def tell(self) -> int:
@@ -132,20 +133,20 @@ class AsyncFileReader:
         """
         if whence == io.SEEK_SET and offset and self._outdated is not None:
             raise self._outdated
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.length}[whence]
+        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.status.length}[whence]
         if base + offset < 0:
             raise InvalidArgument(f"Cannot seek to {base + offset} in {self.status.path}: positions begin at 0.")
         self._position = base + offset
         self._from_end = None
         if whence == io.SEEK_END:
-            self._from_end, self._has_returned_end, self._outdated = offset, True, None
+            self._from_end, self._has_told_length, self._outdated = offset, True, None
         return self._position
 
     async def read(self, count: int = -1) -> bytes:
         """Return exactly `count` bytes, fewer only at the end of the file; the rest of the file if negative."""
 
         async def read() -> bytes:
-            rest = max(0, self.length - self._position)
+            rest = max(0, self.status.length - self._position)
             size = rest if count < 0 else min(count, rest)
             if size <= INLINE_BYTES_MAX and (data := self.bytes_now(self._position, size)) is not None:
                 self._position += size
@@ -160,13 +161,15 @@ class AsyncFileReader:
     async def readinto(self, buffer: Any) -> int:
         """Fill `buffer` from the position; return the number of bytes read, less than its size only at the end."""
         view = writable_view(buffer)
-        return await self._in_order(lambda: self._fill(view[: max(0, self.length - self._position)]), len(view))
+        return await self._in_order(lambda: self._fill(view[: max(0, self.status.length - self._position)]), len(view))
 
     async def chunks(self) -> AsyncIterator[memoryview]:
         """Yield the rest of the file in pieces, as they arrive."""
 
         async def piece() -> memoryview:
-            return await self._next_piece(READ_ALL_CHUNK_BYTES) if self._position < self.length else memoryview(b"")
+            return (
+                await self._next_piece(READ_ALL_CHUNK_BYTES) if self._position < self.status.length else memoryview(b"")
+            )
 
         while data := await self._in_order(piece):
             yield data
@@ -194,7 +197,7 @@ class AsyncFileReader:
         """Return the `count` bytes before the last `skipped` ones; the first ones of a shorter file. As `pread`."""
         if count < 0 or skipped < 0:
             raise InvalidArgument(f"Cannot read {count} bytes {skipped} before the end: both must be 0 or more.")
-        return await self._begin(lambda: self._pread(max(0, self.length - skipped - count), count))
+        return await self._begin(lambda: self._pread(max(0, self.status.length - skipped - count), count))
 
     def read_now(self, view: memoryview) -> int | None:
         """Fill `view` from the position and advance it, under the conditions of `pread_now`."""
@@ -221,7 +224,7 @@ class AsyncFileReader:
 
     def _local_with(self, offset: int, count: int) -> tuple[LocalBlockReader, int] | None:
         """Return the open block file that holds all of a range, and where the range begins in it."""
-        if not self._local or offset < 0 or offset + count > self.length:
+        if not self._local or offset < 0 or offset + count > self.status.length:
             return None
         size = self.status.block_size_bytes
         local, start = self._local.get(offset // size), offset % size
@@ -267,8 +270,9 @@ class AsyncFileReader:
         start = self._position
 
         def fits(new_length: int) -> bool:
-            # Who asks for exactly the old length would take the first bytes of a longer file for all of it.
-            return start > 0 or not count == self.length < new_length
+            # Who reads up to the old length would take the first bytes of a longer file for all of it.
+            is_planned = count == self.status.length or (count >= 0 and self._has_told_length)
+            return self._from_end is not None or not is_planned or new_length <= self.status.length
 
         async def from_start() -> _T:
             try:
@@ -281,7 +285,7 @@ class AsyncFileReader:
 
     def _fits_range(self, offset: int, count: int, new_length: int) -> bool:
         """Return whether a range may come from a new version, although the next ones are planned by the old length."""
-        return offset == 0 and (new_length == self.length or new_length <= count)
+        return offset == 0 and (new_length == self.status.length or new_length <= count)
 
     async def _begin(self, read: Callable[[], Awaitable[_T]], fits: Callable[[int], bool] = lambda _: True) -> _T:
         """Return the result of `read`. If the file was replaced before any of it was returned, read the new version.
@@ -317,7 +321,7 @@ class AsyncFileReader:
             raise replaced
         await self._drop_all()
         self._not_local.clear()
-        if self._has_returned_end and replaced.now.length != self.length:
+        if self._has_told_length and replaced.now.length != self.status.length:
             self._outdated = replaced
         self._position = position
         self._know(replaced.now)
@@ -418,7 +422,7 @@ class AsyncFileReader:
     async def _open_ahead(self, current: BlockInfo) -> None:
         """Request the next block if it is only in a distant storage, so that a worker fetches it meanwhile."""
         position = current.offset + current.length
-        if position >= self.length or "://" not in self.status.ufs_path.removeprefix("file://"):
+        if position >= self.status.length or "://" not in self.status.ufs_path.removeprefix("file://"):
             return
         with suppress(AlluxioError):  # the read of that block fails over, waits, or raises the error
             block, _ = self._block_at(position)
@@ -466,14 +470,14 @@ class AsyncFileReader:
         self._not_local.add(offset // self.status.block_size_bytes)
 
     async def _pread(self, offset: int, count: int) -> bytes:
-        count = max(0, min(count, self.length - offset))
+        count = max(0, min(count, self.status.length - offset))
         content = blank(count)
         with content.getbuffer() as view:
             await self._pread_into(offset, view)
         return content.getvalue()
 
     async def _pread_into(self, offset: int, view: memoryview) -> int:
-        count, done = min(len(view), self.length - offset), 0
+        count, done = min(len(view), self.status.length - offset), 0
         while done < count:
             block, start = self._block_at(offset + done)
             size = min(count - done, block.length - start)
