@@ -39,6 +39,9 @@ class Reader:
     async def pread(self, offset: int, count: int) -> bytes:
         return self.data[offset : offset + count]
 
+    async def read_start(self, count: int) -> bytes:
+        return await self.pread(0, count)
+
     async def read_end(self, count: int, skipped: int = 0) -> bytes:
         begin = max(0, self.length - skipped - count)
         return self.data[begin : begin + count]
