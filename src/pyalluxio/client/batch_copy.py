@@ -145,7 +145,7 @@ class Batch:
                 return  # an earlier attempt has moved it
             raise FileDoesNotExist(f"{file.source} was deleted before it was copied.") from None
         async with reader:
-            source = reader.status
+            source = reader.version
             copy = await self._status(file.target) if self._order.overwrites else None
             if not self._is_ours(copy):
                 wanted, check = self._wanted(file, source), partial(self._check_again, file, source, copy)

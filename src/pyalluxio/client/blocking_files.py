@@ -29,12 +29,11 @@ class FileReader(io.RawIOBase):
         super().__init__()
         self._session = session
         self._core = core
-        self.name = core.status.path
+        self.name = core.version.path
 
     @property
     def status(self) -> FileInfo:
         """The file as it was when opened."""
-        _ = self._core.length  # the caller may plan its reads by it
         return self._core.status
 
     def readable(self) -> bool:

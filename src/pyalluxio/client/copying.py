@@ -215,7 +215,7 @@ async def copy_content(
     async def fill(writer: AsyncFileWriter) -> None:
         nonlocal copied_bytes
         written.add(writer.status.file_id)
-        writer.expect(reader.status.length)
+        writer.expect(reader.version.length)
         advance(-copied_bytes)  # a worker died
         copied_bytes = 0
         reader.seek(0)
@@ -224,7 +224,7 @@ async def copy_content(
             copied_bytes += len(data)
             advance(len(data))
         if copied_bytes != reader.length:
-            name = reader.status.path
+            name = reader.version.path
             raise InvalidFileSize(f"{name} has {reader.length} bytes, of which {copied_bytes} could be read.")
         if before_end is not None:
             await before_end()

@@ -92,7 +92,7 @@ class AsyncFileReader:
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         self._context = context
         self._settings = context.settings_at(status.path)
-        self.status = status
+        self.version = status  # as `status`, for callers that plan no read by its length
         self._status_at_s = context.clock()
         self._read_type = read_type
         self._position = 0
@@ -115,9 +115,14 @@ class AsyncFileReader:
     # --- the file interface -----------------------------------------------------------------------------------------
 
     @property
-    def length(self) -> int:
-        """Bytes in the file. From then on, reads of a given size are not continued in a longer version."""
+    def status(self) -> FileInfo:
+        """The file that is read. From then on, reads of a given size are not continued in a longer version."""
         self._has_told_length = True
+        return self.version
+
+    @property
+    def length(self) -> int:
+        """Bytes in the file; has the same effect as `status`."""
         return self.status.length
 
     def tell(self) -> int:
@@ -133,9 +138,9 @@ class AsyncFileReader:
         """
         if whence == io.SEEK_SET and offset and self._outdated is not None:
             raise self._outdated
-        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.status.length}[whence]
+        base = {io.SEEK_SET: 0, io.SEEK_CUR: self._position, io.SEEK_END: self.version.length}[whence]
         if base + offset < 0:
-            raise InvalidArgument(f"Cannot seek to {base + offset} in {self.status.path}: positions begin at 0.")
+            raise InvalidArgument(f"Cannot seek to {base + offset} in {self.version.path}: positions begin at 0.")
         self._position = base + offset
         self._from_end = None
         if whence == io.SEEK_END:
@@ -146,7 +151,7 @@ class AsyncFileReader:
         """Return exactly `count` bytes, fewer only at the end of the file; the rest of the file if negative."""
 
         async def read() -> bytes:
-            rest = max(0, self.status.length - self._position)
+            rest = max(0, self.version.length - self._position)
             size = rest if count < 0 else min(count, rest)
             if size <= INLINE_BYTES_MAX and (data := self.bytes_now(self._position, size)) is not None:
                 self._position += size
@@ -161,14 +166,16 @@ class AsyncFileReader:
     async def readinto(self, buffer: Any) -> int:
         """Fill `buffer` from the position; return the number of bytes read, less than its size only at the end."""
         view = writable_view(buffer)
-        return await self._in_order(lambda: self._fill(view[: max(0, self.status.length - self._position)]), len(view))
+        return await self._in_order(lambda: self._fill(view[: max(0, self.version.length - self._position)]), len(view))
 
     async def chunks(self) -> AsyncIterator[memoryview]:
         """Yield the rest of the file in pieces, as they arrive."""
 
         async def piece() -> memoryview:
             return (
-                await self._next_piece(READ_ALL_CHUNK_BYTES) if self._position < self.status.length else memoryview(b"")
+                await self._next_piece(READ_ALL_CHUNK_BYTES)
+                if self._position < self.version.length
+                else memoryview(b"")
             )
 
         while data := await self._in_order(piece):
@@ -197,7 +204,7 @@ class AsyncFileReader:
         """Return the `count` bytes before the last `skipped` ones; the first ones of a shorter file. As `pread`."""
         if count < 0 or skipped < 0:
             raise InvalidArgument(f"Cannot read {count} bytes {skipped} before the end: both must be 0 or more.")
-        return await self._begin(lambda: self._pread(max(0, self.status.length - skipped - count), count))
+        return await self._begin(lambda: self._pread(max(0, self.version.length - skipped - count), count))
 
     def read_now(self, view: memoryview) -> int | None:
         """Fill `view` from the position and advance it, under the conditions of `pread_now`."""
@@ -224,15 +231,15 @@ class AsyncFileReader:
 
     def _local_with(self, offset: int, count: int) -> tuple[LocalBlockReader, int] | None:
         """Return the open block file that holds all of a range, and where the range begins in it."""
-        if not self._local or offset < 0 or offset + count > self.status.length:
+        if not self._local or offset < 0 or offset + count > self.version.length:
             return None
-        size = self.status.block_size_bytes
+        size = self.version.block_size_bytes
         local, start = self._local.get(offset // size), offset % size
         return None if local is None or start + count > size else (local, start)
 
     def open_now(self) -> bool:
         """Open the only block of a file without any call; return whether that was possible."""
-        (block,) = self.status.blocks
+        (block,) = self.version.blocks
         if self._local:
             return True
         if not self._settings.short_circuit or self._read_type == "CACHE_PROMOTE":
@@ -271,8 +278,8 @@ class AsyncFileReader:
 
         def fits(new_length: int) -> bool:
             # Who reads up to the old length would take the first bytes of a longer file for all of it.
-            is_planned = count == self.status.length or (count >= 0 and self._has_told_length)
-            return self._from_end is not None or not is_planned or new_length <= self.status.length
+            is_planned = count == self.version.length or (count >= 0 and self._has_told_length)
+            return self._from_end is not None or not is_planned or new_length <= self.version.length
 
         async def from_start() -> _T:
             try:
@@ -285,7 +292,7 @@ class AsyncFileReader:
 
     def _fits_range(self, offset: int, count: int, new_length: int) -> bool:
         """Return whether a range may come from a new version, although the next ones are planned by the old length."""
-        return offset == 0 and (new_length == self.status.length or new_length <= count)
+        return offset == 0 and (new_length == self.version.length or new_length <= count)
 
     async def _begin(self, read: Callable[[], Awaitable[_T]], fits: Callable[[int], bool] = lambda _: True) -> _T:
         """Return the result of `read`. If the file was replaced before any of it was returned, read the new version.
@@ -321,7 +328,7 @@ class AsyncFileReader:
             raise replaced
         await self._drop_all()
         self._not_local.clear()
-        if self._has_told_length and replaced.now.length != self.status.length:
+        if self._has_told_length and replaced.now.length != self.version.length:
             self._outdated = replaced
         self._position = position
         self._know(replaced.now)
@@ -339,7 +346,7 @@ class AsyncFileReader:
                     self._position += count
                     done += count
                     continue
-                await self._forget_local(self._position // self.status.block_size_bytes)
+                await self._forget_local(self._position // self.version.block_size_bytes)
             elif stream is not None and stream.position == self._position and stream.pending:
                 piece = stream.take(len(view) - done)
                 view[done : done + len(piece)] = piece
@@ -372,7 +379,7 @@ class AsyncFileReader:
                         if data:
                             self._position += len(data)
                             return memoryview(data)
-                        await self._forget_local(self._position // self.status.block_size_bytes)
+                        await self._forget_local(self._position // self.version.block_size_bytes)
                     source = await self._source(block)
                     local = await self._open_local(source, block)
                     if local is not None:
@@ -382,7 +389,7 @@ class AsyncFileReader:
                         if count > 0:
                             self._position += count
                             return buffer[:count]
-                        await self._forget_local(self._position // self.status.block_size_bytes)
+                        await self._forget_local(self._position // self.version.block_size_bytes)
                         raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
                     self._stream = await self._open_stream(source, block, start, block.length - start)
                     if size_max > block.length - start or self._position == self._read_through_to:
@@ -422,7 +429,7 @@ class AsyncFileReader:
     async def _open_ahead(self, current: BlockInfo) -> None:
         """Request the next block if it is only in a distant storage, so that a worker fetches it meanwhile."""
         position = current.offset + current.length
-        if position >= self.status.length or "://" not in self.status.ufs_path.removeprefix("file://"):
+        if position >= self.version.length or "://" not in self.version.ufs_path.removeprefix("file://"):
             return
         with suppress(AlluxioError):  # the read of that block fails over, waits, or raises the error
             block, _ = self._block_at(position)
@@ -455,10 +462,10 @@ class AsyncFileReader:
 
     def can_open_at(self, offset: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
-        index = offset // self.status.block_size_bytes if self.status.blocks else 0
-        if index >= len(self.status.blocks) or index in self._local or index in self._not_local:
+        index = offset // self.version.block_size_bytes if self.version.blocks else 0
+        if index >= len(self.version.blocks) or index in self._local or index in self._not_local:
             return False
-        addresses = (location.address for location in self.status.blocks[index].locations)
+        addresses = (location.address for location in self.version.blocks[index].locations)
         return any(self._context.may_short_circuit(address, self._settings) for address in addresses)
 
     async def open_at(self, offset: int) -> None:
@@ -467,17 +474,17 @@ class AsyncFileReader:
             block, _ = self._block_at(offset)
             if await self._open_local(await self._source(block), block) is not None:
                 return
-        self._not_local.add(offset // self.status.block_size_bytes)
+        self._not_local.add(offset // self.version.block_size_bytes)
 
     async def _pread(self, offset: int, count: int) -> bytes:
-        count = max(0, min(count, self.status.length - offset))
+        count = max(0, min(count, self.version.length - offset))
         content = blank(count)
         with content.getbuffer() as view:
             await self._pread_into(offset, view)
         return content.getvalue()
 
     async def _pread_into(self, offset: int, view: memoryview) -> int:
-        count, done = min(len(view), self.status.length - offset), 0
+        count, done = min(len(view), self.version.length - offset), 0
         while done < count:
             block, start = self._block_at(offset + done)
             size = min(count - done, block.length - start)
@@ -491,14 +498,14 @@ class AsyncFileReader:
             self._check_open()
             source: Source | None = None
             try:
-                local = self._local.get(block.offset // self.status.block_size_bytes)
+                local = self._local.get(block.offset // self.version.block_size_bytes)
                 if local is None:
                     source = await self._source(block)
                     local = await self._open_local(source, block)
                 if local is not None:
                     if await local.pread(view, start) == len(view):
                         return
-                    await self._forget_local(block.offset // self.status.block_size_bytes)
+                    await self._forget_local(block.offset // self.version.block_size_bytes)
                     raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
                 assert source is not None
                 with self._waiting(source):
@@ -531,14 +538,16 @@ class AsyncFileReader:
 
     def _block_at(self, position: int) -> tuple[BlockInfo, int]:
         """Return the block that holds a byte, and the byte's offset in it."""
-        index = position // self.status.block_size_bytes
-        if index >= len(self.status.blocks):
-            raise Unavailable(f"Byte {position} of {self.status.path} is beyond its {len(self.status.blocks)} blocks.")
-        block = self.status.blocks[index]
+        index = position // self.version.block_size_bytes
+        if index >= len(self.version.blocks):
+            raise Unavailable(
+                f"Byte {position} of {self.version.path} is beyond its {len(self.version.blocks)} blocks."
+            )
+        block = self.version.blocks[index]
         return block, position - block.offset
 
     def _local_at(self, position: int) -> LocalBlockReader | None:
-        return self._local.get(position // self.status.block_size_bytes) if self._local else None
+        return self._local.get(position // self.version.block_size_bytes) if self._local else None
 
     async def _source(self, block: BlockInfo) -> Source:
         settings = self._settings
@@ -546,10 +555,10 @@ class AsyncFileReader:
             await self._refresh()
             block, _ = self._block_at(block.offset)
         workers = await self._context.workers()
-        return source_for_block(self.status, block, workers, settings.locality, settings.ufs_read_policy, self._failed)
+        return source_for_block(self.version, block, workers, settings.locality, settings.ufs_read_policy, self._failed)
 
     def _waiting(self, source: Source) -> AbstractContextManager[None]:
-        return self._context.waiting(self.status.path, source.address, self._settings.read_timeout_s)
+        return self._context.waiting(self.version.path, source.address, self._settings.read_timeout_s)
 
     async def _open_local(self, source: Source, block: BlockInfo) -> LocalBlockReader | None:
         """Return the block's file on this host, or None if the block must be streamed."""
@@ -579,7 +588,7 @@ class AsyncFileReader:
             return None
         if local.length_bytes < block.length:  # a power failure may have cut it
             await local.close()
-            if is_in_ufs(self.status):
+            if is_in_ufs(self.version):
                 return None  # the worker streams that copy, and looks after its own
             raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
         return await self._keep(local, block)
@@ -589,7 +598,7 @@ class AsyncFileReader:
 
         is_brief  it is the next one to be closed: that takes no call, unlike closing one that the worker has locked
         """
-        index = block.offset // self.status.block_size_bytes
+        index = block.offset // self.version.block_size_bytes
         raced = self._local.pop(index, None)
         self._local[index] = local
         if raced is not None:
@@ -617,7 +626,7 @@ class AsyncFileReader:
         )
 
     def _ufs_block(self, block: BlockInfo) -> UfsBlock | None:
-        status = self.status
+        status = self.version
         concurrency = self._settings.ufs_read_concurrency_max
         no_cache = self._read_type == "NO_CACHE"
         if status.is_persisted:
@@ -633,7 +642,7 @@ class AsyncFileReader:
     def _retry(self) -> Retry:
         context = self._context
         # The only copy known here may have been evicted while other workers still have one.
-        passing = _PASSING if is_in_ufs(self.status) else _PASSING | {Status.NOT_FOUND}
+        passing = _PASSING if is_in_ufs(self.version) else _PASSING | {Status.NOT_FOUND}
         return Retry(self._settings.block_read_retry, context.clock, context.chance, passing)
 
     async def _failed_at(self, retry: Retry, error: AlluxioError, source: Source | None) -> None:
@@ -661,7 +670,7 @@ class AsyncFileReader:
             if error.status is Status.NOT_FOUND:  # the file may have been moved or deleted meanwhile
                 await self._explain(error)
             raise self._with_path(error) from error
-        self._context.report_wait(self.status.path, reason, waited_s, left_s)
+        self._context.report_wait(self.version.path, reason, waited_s, left_s)
         await asyncio.sleep(delay_s)
         self._failed.clear()
         await self._refresh()
@@ -671,16 +680,16 @@ class AsyncFileReader:
         """Return a worker's error with the path of the file, since a worker knows only blocks."""
         if error.status not in _PASSING | {Status.NOT_FOUND} or isinstance(error, BlockHasNoCopy):
             return error
-        return from_status(error.status, f"Cannot read {self.status.path}: {error}")
+        return from_status(error.status, f"Cannot read {self.version.path}: {error}")
 
     def _is_without_copy(self, error: AlluxioError) -> bool:
         """Return whether no worker has the block, or the one that was known to have it has evicted it."""
-        return isinstance(error, BlockHasNoCopy) or (error.status is Status.NOT_FOUND and not is_in_ufs(self.status))
+        return isinstance(error, BlockHasNoCopy) or (error.status is Status.NOT_FOUND and not is_in_ufs(self.version))
 
     def _is_lost_by_now(self) -> bool:
         """Return whether the master recently reported the file as lost."""
         age_s = self._context.clock() - self._status_at_s
-        return self.status.persistence_state == "LOST" and age_s < LOST_BELIEVED_S
+        return self.version.persistence_state == "LOST" and age_s < LOST_BELIEVED_S
 
     async def _explain(self, error: AlluxioError, sync_interval_ms: int | None = None) -> None:
         """Raise the reason why a worker did not have the opened file, if the master knows it."""
@@ -698,20 +707,20 @@ class AsyncFileReader:
         """
         settings = self._settings
         status = await self._context.master.get_status(
-            self.status.path,
+            self.version.path,
             get_status(settings.defaults, for_reading=True, update_timestamps=False, sync_interval_ms=sync_interval_ms),
         )
-        if has_other_content(self.status, status):
-            raise FileReplaced(self.status, status)
+        if has_other_content(self.version, status):
+            raise FileReplaced(self.version, status)
         self._know(status)
 
     def _know(self, status: FileInfo) -> None:
-        self.status = status
+        self.version = status
         self._status_at_s = self._context.clock()
 
     def _check_open(self) -> None:
         if self._is_closed:
-            raise InvalidArgument(f"{self.status.path} is closed.")
+            raise InvalidArgument(f"{self.version.path} is closed.")
 
     # --- caching ----------------------------------------------------------------------------------------------------
 
@@ -721,7 +730,7 @@ class AsyncFileReader:
         The worker on this host is asked if there is one, else the worker that fetched the block from the under storage,
         unless reading all of it in order has cached it there already.
         """
-        status, settings = self.status, self._settings
+        status, settings = self.version, self._settings
         if self._read_type == "NO_CACHE" or source.kind is SourceKind.LOCAL or block.block_id in self._cache_requested:
             return
         if 0 < status.replication_max <= len(block.locations):

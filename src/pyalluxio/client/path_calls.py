@@ -653,7 +653,7 @@ class PathCalls:
     async def read_bytes(self, path: StrPath, *, read_type: str | None = None) -> bytes:
         """Return a whole file."""
         async with await self.open_file(path, read_type=read_type) as file:
-            if len(file.status.blocks) == 1:
+            if len(file.version.blocks) == 1:
                 file.open_now()
             return await file.read()
 

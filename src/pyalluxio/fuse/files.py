@@ -190,9 +190,9 @@ class Files:
             nodes.update(node, None, asked_s)
             raise stale() from None
         try:
-            if not nodes.update(node, Attributes.of(file.status), asked_s):
+            if not nodes.update(node, Attributes.of(file.version), asked_s):
                 raise stale()
-            await require_readable(self._tree.fs, file.status, self._tree.user)
+            await require_readable(self._tree.fs, file.version, self._tree.user)
         except BaseException:
             await file.close()
             raise

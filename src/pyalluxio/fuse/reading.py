@@ -55,7 +55,7 @@ class Reading:
     async def _read(self, offset: int, count: int, is_sequential: bool) -> bytes:
         async with self._lock:
             file = await self._opened()
-            status = file.status
+            status = file.version
             count = min(count, status.length - offset)
             if count <= 0:
                 return b""
@@ -66,7 +66,7 @@ class Reading:
         if data is None:
             data = await file.pread(offset, count)
         # A reader that has returned nothing yet moves on to a new version by itself.
-        if file.status is not status and not Attributes.of(status).is_same_file(Attributes.of(file.status)):
+        if file.version is not status and not Attributes.of(status).is_same_file(Attributes.of(file.version)):
             await self.close()
             raise OutOfRange(status.path)
         return data
@@ -75,13 +75,13 @@ class Reading:
         """Return the reader; a new one after this mount has renamed or rewritten the file."""
         node, file = self._node, self._file
         path = self._tree.nodes.find_path(node)
-        if file is not None and file.status.file_id == node.attributes.file_id and path in (None, file.status.path):
+        if file is not None and file.version.file_id == node.attributes.file_id and path in (None, file.version.path):
             return file
         await self.close()
         if path is None:
             raise self._replaced()
         file = await self._tree.fs.open_file(path)
-        if not node.attributes.is_same_file(Attributes.of(file.status)):
+        if not node.attributes.is_same_file(Attributes.of(file.version)):
             await file.close()
             raise OutOfRange(path)
         self._file = file

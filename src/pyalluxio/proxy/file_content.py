@@ -33,8 +33,8 @@ async def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) ->
 
 def _require_same(status: FileInfo, reader: AsyncFileReader) -> None:
     """A reader that has returned nothing yet goes on with a new version by itself."""
-    if reader.status is not status and has_other_content(status, reader.status):
-        raise FileReplaced(status, reader.status)
+    if reader.version is not status and has_other_content(status, reader.version):
+        raise FileReplaced(status, reader.version)
 
 
 async def send(

@@ -48,7 +48,7 @@ class Files(AsyncFileSystem):
 
 class _Reader(SimpleNamespace):
     def __init__(self, status: FileInfo) -> None:
-        super().__init__(status=status)
+        super().__init__(version=status)
 
     async def __aenter__(self) -> _Reader:
         return self
@@ -67,7 +67,7 @@ async def copy_content(
     **wanted: Any,
 ) -> None:
     """Take the place of the function that reads and writes through workers."""
-    master, defaults, length = cast(_Client, fs._master), fs.defaults, reader.status.length
+    master, defaults, length = cast(_Client, fs._master), fs.defaults, reader.version.length
     options = request_options.create_file(defaults, **wanted)
     created, _, _ = await master.create_file(target, options)
     await storage_of(created.ufs_path).put(plain(created.ufs_path), bytes(length))

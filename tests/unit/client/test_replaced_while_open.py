@@ -64,13 +64,14 @@ async def test_bytes_of_two_versions_are_never_mixed(way: str, length: int | Non
 @pytest.mark.parametrize(
     "way", ["pread", "pread of a part", "pread_into", "read", "read of a part", "readinto", "read_start"]
 )
-async def test_a_longer_successor_is_not_cut_to_the_old_length(way: str) -> None:
+@pytest.mark.parametrize("told_by", ["length", "status"])
+async def test_a_longer_successor_is_not_cut_to_the_old_length(way: str, told_by: str) -> None:
     """Who reads by the length from `open` would take the first half of the new file for all of it."""
     new = bytes(2 * len(DATA))
     async with small_cluster() as cluster:
         await write(cluster, "/f", DATA, "THROUGH")
         async with await cluster.fs.open_file("/f") as file:
-            length = file.length
+            length = file.length if told_by == "length" else file.status.length
             cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
             await cluster.fs.write_bytes("/f", new, write_type="THROUGH", block_size_bytes=BLOCK, overwrite=True)
             if way == "read_start":  # as `fs head` does, which knows no length
