@@ -43,6 +43,7 @@ from pyalluxio.fsspec.clients import Clients
 from pyalluxio.fsspec.compressed_writer import compressed
 from pyalluxio.fsspec.details import Details, details_of, version_of
 from pyalluxio.fsspec.file import AlluxioFile
+from pyalluxio.fsspec.local_target import local_target
 from pyalluxio.fsspec.urls import locate
 
 if TYPE_CHECKING:
@@ -368,7 +369,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
         async with await self.open_reader(self._strip_protocol(path), **options) as file:
-            return await _range(file, start, end)
+            return await _range(file, start, end, is_alone=True)
 
     async def _cat_ranges(
         self,
@@ -394,7 +395,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
         async def read(path: str, numbers: list[int]) -> None:
             async with await self.open_reader(path, **options) as file:
-                works = [_range(file, starts[number], ends[number]) for number in numbers]
+                works = [_range(file, starts[number], ends[number], is_alone=len(numbers) == 1) for number in numbers]
                 for number, data in zip(numbers, await asyncio.gather(*works, return_exceptions=True), strict=True):
                     out[number] = data
 
@@ -463,14 +464,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         except IsDirectory:
             await asyncio.to_thread(os.makedirs, lpath, exist_ok=True)
             return
-        local = Path(lpath)
-        async with opened as file:
-            with await asyncio.to_thread(local.open, "wb") as out:
-                try:
-                    await _copy_to(out, file, callback)
-                except BaseException:
-                    await asyncio.to_thread(local.unlink)  # caches would take half a file for all of it
-                    raise
+        async with opened as file, local_target(Path(lpath)) as out:
+            await _copy_to(out, file, callback)
 
     async def _batch(
         self, works: list[Any], batch_size: int | None = None, *, return_exceptions: bool = False
@@ -490,13 +485,19 @@ async def _copy_to(out: Any, file: AsyncFileReader, callback: Callback) -> None:
         callback.relative_update(len(piece))
 
 
-async def _range(file: AsyncFileReader, start: int | None, end: int | None) -> bytes:
-    """Return the bytes of a slice, whose ends may be counted from the end of the file."""
-    first, behind, _ = slice(start, end).indices(file.length)
-    if first == 0 and behind == file.length:
+async def _range(file: AsyncFileReader, start: int | None, end: int | None, *, is_alone: bool) -> bytes:
+    """Return the bytes of a slice, whose ends may be counted from the end of the file.
+
+    is_alone  no other slice is read from this open file, so its position may be used
+    """
+    length = file.length
+    first, behind, _ = slice(start, end).indices(length)
+    if is_alone and first == 0 and behind == length:
         return (await file.read())[start:end]  # it may be a new version by now
-    if not start and end == behind:
-        return await file.read_start(behind)
+    data = await (file.pread(first, max(0, behind - first)) if first else file.read_start(behind))
+    if file.length == length:
+        return data
+    first, behind, _ = slice(start, end).indices(file.length)  # of the new version, which the file now stays with
     return await file.pread(first, max(0, behind - first))
 
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from pyalluxio.client.file_reader import FileReplaced
-from pyalluxio.errors import OutOfRange
+from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
-from tests.unit.client.small_cluster import small_cluster
+from tests.unit.client.small_cluster import SmallCluster, small_cluster
 
 OLD, NEW = b"old" * 100, b"new" * 200
 
@@ -53,3 +56,63 @@ async def test_a_file_that_is_replaced_before_a_forked_child_reads_it(tmp_path: 
                 await asyncio.to_thread(file.read)
         await asyncio.to_thread(file.close)
         await asyncio.to_thread(fs.run, (await asyncio.to_thread(fs.run, fs.client)).close)
+
+
+@contextlib.asynccontextmanager
+async def one_file(content: bytes) -> AsyncIterator[tuple[SmallCluster, AlluxioFileSystem]]:
+    async with small_cluster() as cluster:
+        await cluster.fs.write_bytes("/f", content, write_type="THROUGH")
+        fs = AlluxioFileSystem(f"127.0.0.1:{cluster.masters[0].port}", skip_instance_cache=True)
+        try:
+            yield cluster, fs
+        finally:
+            await asyncio.to_thread(fs.run, (await asyncio.to_thread(fs.run, fs.client)).close)
+
+
+@pytest.mark.parametrize("new", [bytes(range(100)), bytes(range(250)) * 3], ids=["shorter", "longer"])
+@pytest.mark.parametrize(("start", "end"), [(0, -10), (-400, -10), (-400, 50), (None, 500), (0, 50)])
+async def test_a_slice_of_a_successor_is_counted_by_its_own_length(
+    monkeypatch: pytest.MonkeyPatch, new: bytes, start: int | None, end: int
+) -> None:
+    """All but the last ten bytes of the old file were all of a shorter new one."""
+    async with one_file(OLD) as (cluster, fs):
+        outdated = await cluster.fs.get_status("/f")
+        await cluster.fs.write_bytes("/f", new, write_type="THROUGH", overwrite=True)
+        cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
+        client = await asyncio.to_thread(fs.run, fs.client)
+        monkeypatch.setattr(fs, "open_reader", lambda path: client.open_file(path, status=outdated))
+        assert await asyncio.to_thread(fs.cat_file, "/f", start, end) == new[start:end]
+
+
+async def test_several_ranges_that_are_the_whole_file() -> None:
+    """They are read at once from one open file, so they must not share its position."""
+    content = bytes(range(250)) * 3
+    async with one_file(content) as (_, fs):
+        ranges = await asyncio.to_thread(fs.cat_ranges, ["/f"] * 3, [0, None, 5], [None, 10**6, 9])
+        assert ranges == [content, content, content[5:9]]
+
+
+async def test_a_failed_download_keeps_the_local_file(tmp_path: Path) -> None:
+    (tmp_path / "kept").write_bytes(b"yesterday")
+    async with one_file(OLD) as (cluster, fs):
+        for name in ("kept", "new"):
+            cluster.workers[0].read_errors.append(PermissionDenied("Not for you."))
+            with pytest.raises(PermissionDenied):
+                await asyncio.to_thread(fs.get_file, "/f", str(tmp_path / name))
+    assert {each.name: each.read_bytes() for each in tmp_path.iterdir()} == {"kept": b"yesterday"}
+
+
+async def test_a_download_keeps_links_permissions_and_pipes(tmp_path: Path) -> None:
+    private, link, pipe = tmp_path / ("p" * 255), tmp_path / "link", tmp_path / "pipe"
+    private.touch(0o600)
+    link.symlink_to(private)
+    os.mkfifo(pipe)
+    async with one_file(OLD) as (_, fs):
+        await asyncio.to_thread(fs.get_file, "/f", str(link))
+        with os.fdopen(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb") as other_end:
+            await asyncio.to_thread(fs.get_file, "/f", str(pipe))
+            assert other_end.read() == OLD
+        with pytest.raises(FileNotFoundError, match="missing/f'"):
+            await asyncio.to_thread(fs.get_file, "/f", str(tmp_path / "missing" / "f"))
+    assert (link.is_symlink(), private.read_bytes(), private.stat().st_mode & 0o777) == (True, OLD, 0o600)
+    assert sorted(tmp_path.iterdir()) == [link, pipe, private]
