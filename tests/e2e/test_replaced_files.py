@@ -81,6 +81,29 @@ def test_the_end_of_a_replaced_file(served: tuple[Cluster, Put], files: FileSyst
         assert file.tell() == len(new)
 
 
+def test_a_file_that_was_renamed_before_its_first_read(files: FileSystem) -> None:
+    """The reader got the file that had taken the name, although the one that it had opened was still there."""
+    files.write_bytes("/rotated", b"old", write_type="THROUGH")
+    with files.open("/rotated") as file:
+        files.rename("/rotated", "/rotated.1")
+        files.write_bytes("/rotated", b"new", write_type="THROUGH")
+        with pytest.raises(OutOfRange, match="was replaced"):
+            file.read()
+    assert (files.read_bytes("/rotated.1"), files.read_bytes("/rotated")) == (b"old", b"new")
+
+
+@pytest.mark.parametrize("way", ["read", "readinto"])
+def test_a_buffered_read_of_the_old_length(served: tuple[Cluster, Put], files: FileSystem, way: str) -> None:
+    """It returned the beginning of a longer successor, which looked like the whole file."""
+    path, new = f"/buffered-{way}", b"n" * 5 * BLOCK
+    replace_half_cached(files, served[1], path, new)
+    length = files.get_status(path).length
+    with files.open(path) as file, pytest.raises(OutOfRange, match="was replaced"):
+        file.read(length) if way == "read" else file.readinto(bytearray(length))
+    with files.open(path) as file:
+        assert file.read(files.get_status(path).length) == new
+
+
 def test_persisting_what_another_program_deleted(served: tuple[Cluster, Put], files: FileSystem) -> None:
     """ "Found 0 files to persist", and exit code 0, for files that were no longer stored anywhere."""
     running, _ = served

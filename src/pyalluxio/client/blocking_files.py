@@ -30,6 +30,7 @@ class FileReader(io.RawIOBase):
         self._session = session
         self._core = core
         self.name = core.version.path
+        self.opened_bytes = core.version.length
 
     @property
     def status(self) -> FileInfo:
@@ -186,23 +187,45 @@ class BufferedFile(io.BufferedReader):
 
     def __init__(self, raw: FileReader) -> None:
         super().__init__(raw, READ_BUFFER_BYTES)
+        self._file = raw
+        self._opened_bytes = raw.opened_bytes
 
     @property
     def status(self) -> FileInfo:
         """The file as it was when opened."""
-        return self.raw.status  # type: ignore[attr-defined, no-any-return]
+        return self._file.status
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        """Return `size` bytes, fewer at the end only; the rest of the file if negative."""
+        if size == self._opened_bytes:
+            self._plan_by_length()
+        return super().read(size)
+
+    def readinto(self, buffer: Any, /) -> int:
+        """Fill `buffer`; fewer bytes come at the end of the file only."""
+        if memoryview(buffer).nbytes == self._opened_bytes:
+            self._plan_by_length()
+        try:
+            return super().readinto(buffer)
+        except AlluxioError as error:
+            cut(error)
+            raise
+
+    def _plan_by_length(self) -> None:
+        """Keep the reader from cutting a longer successor off: the buffer hides from it how much the program wants."""
+        _ = self._file.status
 
     def pread(self, offset: int, count: int) -> bytes:
         """Return `count` bytes from `offset`; the position stays."""
         try:
-            return self.raw.pread(offset, count)  # type: ignore[attr-defined, no-any-return]
+            return self._file.pread(offset, count)
         except AlluxioError as error:
             cut(error)
             raise
 
     def pread_into(self, offset: int, buffer: Any) -> int:
         """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. The position stays."""
-        return self.raw.pread_into(offset, buffer)  # type: ignore[attr-defined, no-any-return]
+        return self._file.pread_into(offset, buffer)
 
 
 @end_at_caller

@@ -320,8 +320,10 @@ class AsyncFileReader:
     async def _open_again(self, replaced: FileReplaced) -> None:
         """Continue with the version that the path refers to now.
 
-        Raises:   FileReplaced: that version is too short for the position.
+        Raises:   FileReplaced: that version is too short for the position, or the opened file was only moved.
         """
+        if replaced.now.file_id != self.version.file_id and await self._exists_elsewhere():
+            raise replaced
         check_readable(replaced.now)
         position = 0 if self._from_end is None else replaced.now.length + self._from_end
         if position < 0:
@@ -332,6 +334,13 @@ class AsyncFileReader:
             self._outdated = replaced
         self._position = position
         self._know(replaced.now)
+
+    async def _exists_elsewhere(self) -> bool:
+        try:
+            await self._context.master.file_path(self.version.file_id)
+        except NotFound:
+            return False
+        return True
 
     async def _fill(self, view: memoryview) -> int:
         done = 0

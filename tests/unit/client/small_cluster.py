@@ -213,6 +213,13 @@ class SmallMaster:
                     described.blockInfo.locations.add(workerId=1, workerAddress=worker.address, tierAlias="MEM")
         return found
 
+    async def get_file_path(self, request: Any, call: Any) -> Any:
+        self._enter("GetFilePath")
+        for path, stored in self.names.files.items():
+            if stored.fileId == request.fileId:
+                return pb.GetFilePathPResponse(path=path)
+        raise FileDoesNotExist(f"Inode {request.fileId} does not exist.")
+
     async def exists(self, request: Any, call: Any) -> Any:
         self._enter("Exists")
         return pb.ExistsPResponse(exists=request.path in self.names.files)
