@@ -29,7 +29,7 @@ from tests.peer import official
 from tests.peer.workloads import CALLS_TOLD, OfficialJob, official_job
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.hosts, pytest.mark.java, pytest.mark.full]
+pytestmark = [pytest.mark.e2e, pytest.mark.hosts, pytest.mark.java, pytest.mark.full, pytest.mark.alone]
 
 ROOT = Path(__file__).resolve().parents[2]
 MASTERS = ["h1", "h2", "h3"]
@@ -52,7 +52,7 @@ CLIENT = {
     "alluxio.worker.hostname": "w1",
 }
 CHANGED = "alluxio.master.startup.block.integrity.check.enabled"
-# What an idle machine shows is printed and far below; one that is busy with other tests is slower.
+# What an idle machine shows is printed and far below. A busy one is slower, so these tests run alone.
 CALL_MAX_S = 15.0
 ASKING_S = 10.0
 TIMEOUT_S = 60.0
@@ -305,7 +305,8 @@ def test_the_job_ends_well(story: Story) -> None:
     # Its retries are warnings. Some have a stack: its gRPC library reports calls that end while they connect.
     log = story.job.errors.read_text()
     assert " ERROR " not in log, log
-    assert longest_ms < CALL_MAX_S * 1000, story.told
+    slowest = max(story.job.slow_calls, key=lambda call: call.took_s, default=None)
+    assert longest_ms < CALL_MAX_S * 1000, "\n".join([f"{slowest}, and now is {time.monotonic_ns()}", *story.told])
     assert story.recorded.read(story.job.history) > 0
     story.told.append(
         f"{linearizability.check(story.recorded.calls, history.NOTHING, history.step)} calls are linearizable"
