@@ -19,8 +19,7 @@ class AsyncAlluxioFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
     def __init__(self, fs: AsyncFileSystem, path: str, mode: str, core: AsyncFileReader | AsyncFileWriter) -> None:
         self._core = core
         self._details = details_of(core.status)
-        size = core.length if isinstance(core, AsyncFileReader) else core.status.length
-        super().__init__(fs, path, mode, size=size, cache_type="none")
+        super().__init__(fs, path, mode, size=core.status.length, cache_type="none")
 
     async def read(self, length: int = -1) -> bytes:
         """Return up to `length` bytes, all that is left if negative; fewer only at the end of the file."""
