@@ -23,8 +23,10 @@ async def local_target(path: Path) -> AsyncIterator[BinaryIO]:
         return
     try:
         with out:
+            with contextlib.suppress(FileNotFoundError):  # before any content, which may be private
+                await asyncio.to_thread(shutil.copymode, target, out.name)
             yield out
-        await asyncio.to_thread(_publish, Path(out.name), target)
+        await asyncio.to_thread(os.replace, out.name, target)
     except BaseException:
         await asyncio.to_thread(Path(out.name).unlink, missing_ok=True)
         raise
@@ -40,9 +42,3 @@ def _open(path: Path) -> tuple[BinaryIO, Path | None]:
         return unfinished_name(target).open("xb"), target
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
-
-
-def _publish(unfinished: Path, target: Path) -> None:
-    with contextlib.suppress(FileNotFoundError):
-        shutil.copymode(target, unfinished)
-    unfinished.replace(target)

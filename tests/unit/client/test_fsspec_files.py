@@ -13,6 +13,7 @@ import pytest
 from pyalluxio.client.file_reader import FileReplaced
 from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
+from pyalluxio.fsspec.local_target import local_target
 from tests.unit.client.small_cluster import SmallCluster, small_cluster
 
 OLD, NEW = b"old" * 100, b"new" * 200
@@ -116,3 +117,9 @@ async def test_a_download_keeps_links_permissions_and_pipes(tmp_path: Path) -> N
             await asyncio.to_thread(fs.get_file, "/f", str(tmp_path / "missing" / "f"))
     assert (link.is_symlink(), private.read_bytes(), private.stat().st_mode & 0o777) == (True, OLD, 0o600)
     assert sorted(tmp_path.iterdir()) == [link, pipe, private]
+
+
+async def test_a_private_file_is_private_while_it_is_downloaded(tmp_path: Path) -> None:
+    (tmp_path / "private").touch(0o600)
+    async with local_target(tmp_path / "private") as out:
+        assert os.fstat(out.fileno()).st_mode & 0o777 == 0o600
