@@ -189,14 +189,21 @@ async def test_many_callers(seed: int) -> None:
             for _ in range(STEPS // 4):
                 seen[await Step(own).do(cluster)] += 1
                 await asyncio.sleep(0)
+                # Refused calls take no time, and would use up the steps while a new leader prepares.
+                await until(lambda: cluster.master.is_serving)
 
         callers = [asyncio.create_task(caller(random.Random(rng.random()))) for _ in range(8)]
         while not all(task.done() for task in callers):
-            for _ in range(rng.randint(20, 200)):
+            # By served calls, since those that wait for threads take any number of the loop's steps.
+            wanted = seen.total() - seen[Status.UNAVAILABLE] + rng.randint(5, 60)
+            while not all(task.done() for task in callers):
                 await asyncio.sleep(0)
-            if rng.random() < 0.3:
-                cluster.journal.lose(survives=rng.random() < 0.5)
-                cluster.journal.lead()
+                if seen.total() - seen[Status.UNAVAILABLE] >= wanted:
+                    break
+            for _ in range(rng.randint(0, 20)):
+                await asyncio.sleep(0)
+            cluster.journal.lose(survives=rng.random() < 0.5)
+            cluster.journal.lead()
         await asyncio.gather(*callers)
         await until(lambda: len(cluster.master.file_system.locks) == 0)
     disk.check()
