@@ -89,7 +89,13 @@ def test_masters_use_direct_links(served: Cluster) -> None:
     ("call", "commits", "requests"),
     [
         pytest.param(lambda fs, n: fs.create_directory(f"/d{n}"), 1, "CreateDirectory", id="mkdir"),
-        pytest.param(lambda fs, n: fs.write_bytes(f"/f{n}", b"x"), 2, "CreateFile PutBlock CompleteFile", id="write"),
+        pytest.param(lambda fs, n: fs.write_bytes(f"/f{n}", b"x"), 1, "CreateFile PutBlock CompleteFile", id="write"),
+        pytest.param(
+            lambda fs, n: fs.write_bytes("/first0", b"x", overwrite=True),
+            1,
+            "CreateFile PutBlock CompleteFile Rename",
+            id="overwrite",
+        ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/t{n}", b"x", write_type="CACHE_THROUGH"),
             3,

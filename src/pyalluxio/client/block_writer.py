@@ -11,8 +11,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from pyalluxio.client.block_reader import INLINE_BYTES_MAX, WORKER
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Internal, OutOfSpace, Status, Unavailable
@@ -28,8 +27,7 @@ RESERVE_MORE_BYTES_MIN = 8 << 20
 COPY_AHEAD_BYTES_MAX = 16 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class WriteLimits:
+class WriteLimits(NamedTuple):
     """Bounds of a writer's messages and waits."""
 
     chunk_bytes: int = 1 << 20
@@ -168,53 +166,29 @@ class RemoteWriter:
         self._stream.cancel()
 
 
-class SmallBlockWriter:
-    """A block that one call has written and committed, so that nothing is left to do."""
+async def put_block(
+    channel: Channel,
+    block_id: int,
+    data: bytes,
+    *,
+    tier: int,
+    medium: str,
+    limits: WriteLimits,
+    count: Callable[[int], None] | None,
+) -> None:
+    """Write and commit a whole block by one call.
 
-    def __init__(self, length_bytes: int) -> None:
-        self.position = length_bytes
+    count     gets the number of bytes if the worker is on this host, as for a short circuit
 
-    @classmethod
-    async def put(
-        cls,
-        channel: Channel,
-        block_id: int,
-        data: bytes,
-        *,
-        tier: int,
-        medium: str,
-        limits: WriteLimits,
-        count: Callable[[int], None] | None,
-    ) -> SmallBlockWriter:
-        """Write a whole block.
-
-        count     gets the number of bytes if the worker is on this host, as for a short circuit
-
-        Raises:   Unimplemented: the worker is an official or an older one.
-        """
-        request = small_block_pb2.PutBlockRequest(
-            id=block_id, tier=tier, mediumType=medium, data=data, isLocal=bool(count)
-        )
-        try:
-            await channel.unary(method(SMALL_BLOCKS, "PutBlock"), request, limits.data_timeout_s)
-        except AlluxioError as error:
-            raise _not_cancelled(error) from error
-        if count is not None:
-            count(len(data))
-        return cls(len(data))
-
-    async def write(self, data: memoryview) -> None:
-        """Do nothing: the worker has these bytes."""
-        assert len(data) == self.position
-
-    async def flush(self) -> None:
-        """Do nothing."""
-
-    async def close(self) -> None:
-        """Do nothing."""
-
-    def cancel(self) -> None:
-        """Do nothing: the block is deleted with its file."""
+    Raises:   Unimplemented: the worker is an official or an older one.
+    """
+    request = small_block_pb2.PutBlockRequest(id=block_id, tier=tier, mediumType=medium, data=data, isLocal=bool(count))
+    try:
+        await channel.unary(method(SMALL_BLOCKS, "PutBlock"), request, limits.data_timeout_s)
+    except AlluxioError as error:
+        raise _not_cancelled(error) from error
+    if count is not None:
+        count(len(data))
 
 
 def _not_cancelled(error: AlluxioError) -> AlluxioError:

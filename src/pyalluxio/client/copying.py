@@ -132,7 +132,8 @@ class Copier:
                     advance(len(data))
 
             wanted: dict[str, Any] = {"recursive": True, "policy": self.policy, "overwrite": self.overwrite}
-            wanted["length_bytes"] = None if whole is None else len(whole)
+            if whole is not None:
+                wanted |= {"length_bytes": len(whole), "deferred": True}
             writer = await self.fs.create_file(item.target, **wanted)
             async with _removed_on_failure(self.fs, item.target, written):
                 await write_whole(self.fs, writer, fill, **wanted)

@@ -20,7 +20,6 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import replace
 from typing import Any
 
 from pyalluxio.client import block_links
@@ -29,9 +28,9 @@ from pyalluxio.client.block_writer import (
     BlockWriter,
     LocalBlockWriter,
     RemoteWriter,
-    SmallBlockWriter,
     WriteLimits,
     block_command,
+    put_block,
     ufs_file_command,
 )
 from pyalluxio.client.context import Context
@@ -41,7 +40,16 @@ from pyalluxio.client.new_file import NewFile
 from pyalluxio.client.policy import Policy, worker_for_block
 from pyalluxio.client.retry import RESTARTING
 from pyalluxio.client.tracebacks import end_at_caller
-from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Status, Unavailable, Unimplemented, from_status
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    InvalidArgument,
+    NotFound,
+    Status,
+    Unavailable,
+    Unimplemented,
+    from_status,
+)
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 log = logging.getLogger(__name__)
@@ -124,6 +132,8 @@ class AsyncFileWriter:
         self._file = file
         self.status = status = file.status()
         self.is_removed = False  # given up, and deleted again
+        self.is_refused = False  # it was deferred, and the leader or the path has changed since
+        self._may_exist = not file.is_deferred
         self._write_type = write_type
         self._replication = max(1, replication)
         self._persistence_wait_ms = persistence_wait_ms
@@ -262,7 +272,7 @@ class AsyncFileWriter:
 
     def expect(self, size_bytes: int) -> None:
         """Reserve only what a file of this size needs; the usual 64 MB for each of many small files fill a worker."""
-        self._limits = replace(self._limits, reserve_bytes=max(1, min(size_bytes, self._limits.reserve_bytes)))
+        self._limits = self._limits._replace(reserve_bytes=max(1, min(size_bytes, self._limits.reserve_bytes)))
 
     def set_xattr(self, xattr: Mapping[str, bytes]) -> None:
         """Give the file extended attributes in the step that completes it, such as a checksum of its content."""
@@ -373,7 +383,8 @@ class AsyncFileWriter:
                     raise
                 log.warning("Block %d has %d of %d copies: %s", block_id, copy, self._replication, error)
                 return
-            self._current.append(_OnWorker(writer, address, self._failed, self._limits, self._waiting))
+            if writer is not None:
+                self._current.append(_OnWorker(writer, address, self._failed, self._limits, self._waiting))
             used.add(address)
             is_storing = self._to_ufs is not None and self._to_ufs.address == address
             if is_storing and isinstance(writer, LocalBlockWriter) and writer.is_source:
@@ -405,7 +416,7 @@ class AsyncFileWriter:
             self._context.renewals.add(self, file.created, self._settings.defaults)
         return True
 
-    async def _open_copy(self, block_id: int, used: set[WorkerAddress]) -> tuple[BlockWriter, WorkerAddress]:
+    async def _open_copy(self, block_id: int, used: set[WorkerAddress]) -> tuple[BlockWriter | None, WorkerAddress]:
         """Open a block on a worker, on another one when the first cannot."""
         last: AlluxioError | None = None
         while True:
@@ -429,7 +440,8 @@ class AsyncFileWriter:
     def _waiting(self, address: WorkerAddress, timeout_s: float) -> AbstractContextManager[None]:
         return self._context.waiting(self.status.path, address, timeout_s)
 
-    async def _open_on(self, address: WorkerAddress, block_id: int) -> BlockWriter:
+    async def _open_on(self, address: WorkerAddress, block_id: int) -> BlockWriter | None:
+        """Return a writer for a block; None if one call has written and committed all of it."""
         settings, context = self._settings, self._context
         channel = context.channel(address)
         tier, medium = settings.defaults.write_tier, settings.target_media
@@ -437,9 +449,10 @@ class AsyncFileWriter:
         if self._whole and self._replication == 1 and address not in context.only_streams:
             count = context.moved.written if context.may_short_circuit(address, settings) else None
             try:
-                return await SmallBlockWriter.put(
+                await put_block(
                     channel, block_id, self._whole, tier=tier, medium=medium, limits=self._limits, count=count
                 )
+                return None
             except Unimplemented:
                 context.only_streams.add(address)
         if context.may_short_circuit(address, settings):
@@ -547,9 +560,9 @@ class AsyncFileWriter:
         )
         master, file = self._context.master, self._file
         replacing = request_options.replace_file(file.options) if file.is_beside else None
-        if replacing is not None and file.options.withAllBlocks and self._persisted_within_s is None:
+        if replacing is not None and file.is_deferred and self._persisted_within_s is None:
             request_options.announce_rename(options, created.path, file.path, replacing)
-        if not await master.complete_file(created.path, options) and self._xattr:
+        if not await self._complete(options) and self._xattr:
             wanted = request_options.set_attribute(self._settings.defaults, xattr=self._xattr)
             await master.set_attribute(created.path, wanted)
         if self._persisted_within_s is not None:
@@ -557,6 +570,15 @@ class AsyncFileWriter:
             await self._until_persisted(self._persisted_within_s)
         if replacing is not None:
             await self._replace(replacing)
+
+    async def _complete(self, options: Any) -> bool:
+        """Complete the file on the master; return whether it has taken the extended attributes."""
+        self._may_exist = True
+        try:
+            return await self._context.master.complete_file(self._file.created.path, options)
+        except (NotFound, AlreadyExists):
+            self.is_refused = self._file.is_deferred
+            raise
 
     async def _until_persisted(self, timeout_s: float) -> None:
         """Poll the complete file, less often as time passes. Raises Unavailable: it is lost, or too late."""
@@ -593,7 +615,8 @@ class AsyncFileWriter:
             self._has_ended()
 
     async def _remove(self) -> None:
-        self.is_removed = await self._file.remove(self._context, may_be_stored=self._may_be_stored)
+        was_deleted = await self._file.remove(self._context, may_be_stored=self._may_be_stored)
+        self.is_removed = was_deleted or not self._may_exist
 
     def _has_ended(self) -> None:
         self._context.writers.discard(self)
@@ -614,8 +637,9 @@ class AsyncFileWriter:
 
 async def _all(works: Sequence[Any]) -> None:
     """Await every one, at the same time when there are several; the first error is raised after all have ended."""
-    if len(works) == 1:
-        await works[0]
+    if len(works) <= 1:
+        for work in works:
+            await work
         return
     for result in await asyncio.gather(*works, return_exceptions=True):
         if isinstance(result, BaseException):

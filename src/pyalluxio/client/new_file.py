@@ -27,6 +27,7 @@ class NewFile(NamedTuple):
 
     knows_ids  the master looks at the file's id, so that calls for it never reach another file at the path
     only_block_id  the master has added this block, with the length in the options; or all blocks from this one on
+    is_deferred  the master has only reserved its id, and creates it when it is completed
     """
 
     created: FileInfo
@@ -34,6 +35,7 @@ class NewFile(NamedTuple):
     options: Any
     knows_ids: bool
     only_block_id: int | None = None
+    is_deferred: bool = False
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -43,19 +45,17 @@ class NewFile(NamedTuple):
         """
         creation = asyncio.ensure_future(context.master.create_file(path, options))
         try:
-            created, knows_ids, block_id = await asyncio.shield(creation)
+            created, knows_ids, block_id, is_deferred = await asyncio.shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise
-        return cls(created, path, options, knows_ids, block_id)
+        return cls(created, path, options, knows_ids, block_id, is_deferred)
 
     @classmethod
-    async def _undo(
-        cls, context: Context, path: str, options: Any, creation: asyncio.Future[tuple[FileInfo, bool, int | None]]
-    ) -> None:
+    async def _undo(cls, context: Context, path: str, options: Any, creation: asyncio.Future[Any]) -> None:
         try:
             async with asyncio.timeout(CREATED_WITHIN_S):
-                created, knows_ids, _ = await creation
+                created, knows_ids, *_ = await creation
         except (AlluxioError, TimeoutError):
             return
         await cls(created, path, options, knows_ids).remove(context)

@@ -7,8 +7,10 @@ FileSystemOptionsUtils; `alluxio.user.file.*` properties.
 
 from __future__ import annotations
 
-import uuid
+import os
+import struct
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import InvalidArgument
@@ -21,7 +23,8 @@ if TYPE_CHECKING:
 WRITE_TYPES = ("MUST_CACHE", "TRY_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH")
 READ_TYPES = ("NO_CACHE", "CACHE", "CACHE_PROMOTE")
 LOAD_TYPES = ("NEVER", "ONCE", "ALWAYS")
-TTL_ACTIONS = ("DELETE", "FREE", "DELETE_ALLUXIO")
+TTL_ACTIONS = ("DELETE", "FREE", "DELETE_ALLUXIO")  # by their numbers on the wire
+_HALVES = struct.Struct("qq")
 
 
 class Defaults(NamedTuple):
@@ -97,20 +100,18 @@ def one_of(text: str, allowed: Sequence[str], what: str) -> str:
     return word
 
 
+@lru_cache(maxsize=64)
 def pmode(mode: int) -> Any:
-    """Return a PMode of nine mode bits; the wire counts bits from 1 (NONE)."""
+    """Return a PMode of nine mode bits, to be copied; the wire counts bits from 1 (NONE)."""
     bits: list[Any] = [((mode >> shift) & 7) + 1 for shift in (6, 3, 0)]
     return common_pb2.PMode(ownerBits=bits[0], groupBits=bits[1], otherBits=bits[2])
 
 
 def operation_id() -> Any:
-    """Return a fresh operation id: the two signed halves of a random UUID."""
-    value = uuid.uuid4().int
-    return pb.FsOpPId(mostSignificantBits=_signed(value >> 64), leastSignificantBits=_signed(value & (1 << 64) - 1))
-
-
-def _signed(half: int) -> int:
-    return half - (1 << 64) if half >> 63 else half
+    """Return a fresh operation id: two random signed numbers."""
+    fresh = pb.FsOpPId()
+    fresh.mostSignificantBits, fresh.leastSignificantBits = _HALVES.unpack(os.urandom(16))
+    return fresh
 
 
 def common(
@@ -125,7 +126,7 @@ def common(
     options = bare_common(defaults, with_id=with_id, sync_interval_ms=sync_interval_ms)
     options.ttl = defaults.ttl_ms if ttl_ms is None else ttl_ms
     action = defaults.ttl_action if ttl_action is None else one_of(ttl_action, TTL_ACTIONS, "TTL action")
-    options.ttlAction = common_pb2.TtlAction.Value(action)
+    options.ttlAction = TTL_ACTIONS.index(action)
     return options
 
 
@@ -238,8 +239,14 @@ def complete_file(
     if xattr:
         options.xattr.update(xattr)
     if persist:
-        options.asyncPersistOptions.CopyFrom(schedule_persistence(defaults, wait_ms=persistence_wait_ms))
+        options.asyncPersistOptions.CopyFrom(_persisting(defaults, persistence_wait_ms))
     return options
+
+
+@lru_cache(maxsize=16)
+def _persisting(defaults: Defaults, wait_ms: int) -> Any:
+    """Return the part of CompleteFile that asks for persistence; the call has an operation id already."""
+    return pb.ScheduleAsyncPersistencePOptions(commonOptions=common(defaults), persistenceWaitTime=wait_ms)
 
 
 def delete(

@@ -36,6 +36,7 @@ from pyalluxio.errors import (
     NotFound,
 )
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -584,6 +585,7 @@ class PathCalls:
         hidden: bool = False,
         length_bytes: int | None = None,
         linked: bool = False,
+        deferred: bool = False,
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
@@ -594,6 +596,8 @@ class PathCalls:
         hidden:      the path does not exist until the file is complete. Official masters do not support this.
         length_bytes:  exactly so many will be written; a small file then needs two commits fewer.
         linked:      the content will come from `link`; needs `length_bytes`.
+        deferred:    with `length_bytes`, a small file may be created only by `close`, in one commit. That fails if the
+                     leader or the path changes meanwhile, so this is for `write_whole`, which starts over.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
         """
         from pyalluxio.client.file_writer import AsyncFileWriter
@@ -623,6 +627,8 @@ class PathCalls:
             wanted.lengthBytes = length_bytes
         if linked:
             wanted.withAllBlocks = True
+        if deferred:
+            wanted.mayBeDeferred = True
         async with self._naming_files_on_the_way(path):
             try:
                 file = await NewFile.create(self._context, path, wanted)
@@ -666,5 +672,5 @@ class PathCalls:
             await writer.write(view)
 
         view = memoryview(data).cast("B")
-        wanted["length_bytes"] = len(view)
+        wanted |= {"length_bytes": len(view), "deferred": len(view) <= SMALL_BLOCK_BYTES_MAX}
         await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)

@@ -62,6 +62,8 @@ class LocalFirst(Policy):
     random: random.Random = field(default_factory=random.Random)
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
+        if len(candidates) == 1:
+            return candidates[0]
         nearest = min(locality.distance(worker.address) for worker in candidates)
         return self.random.choice([one for one in candidates if locality.distance(one.address) == nearest])
 

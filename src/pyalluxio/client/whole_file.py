@@ -44,11 +44,12 @@ async def write_whole(
     """Let `fill` write all of a new file's content, and complete the file.
 
     file    was created with the options `wanted` and is empty
-    fill    called once more, with a new writer, each time that a worker was lost
+    fill    called once more, with a new writer, each time that a worker was lost or a deferred file refused
 
     Raises:  the error of the last attempt.
     """
-    for tries_left in reversed(range(TRIES_MAX)):
+    tries_left = TRIES_MAX
+    while True:
         known = file.failed_workers
         try:
             async with file:
@@ -56,6 +57,12 @@ async def write_whole(
             return
         except AlluxioError as error:
             avoid = file.failed_workers
+            if file.is_refused and wanted.pop("deferred", False):
+                # Nothing was created. Created at once, the file survives a fail-over, or gets the proper error.
+                log.info("Writing %s again: %s", file.status.path, error)
+                file = await fs.create_file(file.status.path, **wanted, avoid=avoid)
+                continue
+            tries_left -= 1
             may_help = bool(tries_left) and avoid > known
             if may_help and not await file.has_other_workers():
                 may_help = len(avoid) > 1 and error.status in RESTARTING

@@ -357,16 +357,16 @@ def _reader(field: Any) -> Callable[[Any], Any] | None:
 
 
 def _operation_bytes(operation_id: e.OperationId) -> bytes:
+    """Random numbers would only push others out of the cache of `_varint`."""
     most, least = operation_id
-    return b"".join((b"\x08", _varint(most), b"\x10", _varint(least)))
+    return b"".join((b"\x08", _uncached_varint(most), b"\x10", _uncached_varint(least)))
 
 
 def _sized(data: bytes) -> bytes:
     return _varint(len(data)) + data
 
 
-@lru_cache(maxsize=1024)
-def _varint(value: int) -> bytes:
+def _uncached_varint(value: int) -> bytes:
     """Return protobuf's encoding of an int64, composed of pieces of 14 bits; a negative number takes ten bytes.
 
     It runs for every field of every write, in half the time of `wire.frames.varint`; creating its tables takes 2 ms.
@@ -387,6 +387,8 @@ def _varint(value: int) -> bytes:
         return low + _LAST[value >> 42]
     return low + _MORE[value >> 42 & 16383] + _LAST[value >> 56]
 
+
+_varint = lru_cache(maxsize=1024)(_uncached_varint)
 
 # Pieces of 14 bits: those followed by others, and last ones, where leading zeros are left out.
 _ENDS = [bytes((value,)) for value in range(128)]

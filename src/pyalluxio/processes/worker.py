@@ -364,7 +364,15 @@ def _service(
         blocks,
         metrics,
         ReadStreams(blocks, ufs_blocks, reporting.commit, metrics, chunk_bytes_max),
-        WriteStreams(blocks, mounts, reporting.commit, link.commit_block_in_ufs, metrics, link.ask_of_mount),
+        WriteStreams(
+            blocks,
+            mounts,
+            reporting.commit,
+            link.commit_block_in_ufs,
+            metrics,
+            link.ask_of_mount,
+            reporting.commit_small,
+        ),
         ShortCircuit(blocks, reporting.commit, metrics),
         cache_requests,
     )

@@ -20,7 +20,7 @@ def of_own_cluster(handlers: Iterable[Handler], cluster_id: Callable[[], str]) -
     """Return handlers that refuse calls of another cluster's workers; `cluster_id` is "" until there is a cluster."""
 
     async def check(request: Any, call: Call) -> None:
-        theirs = next((value for key, value in call.metadata if key == HEADER), "")
+        theirs = dict(call.metadata).get(HEADER, "")
         own = cluster_id() if theirs else ""
         if own and theirs != own:
             raise FailedPrecondition(

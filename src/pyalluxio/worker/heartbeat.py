@@ -45,6 +45,8 @@ OVERDUE_S = 0.25
 # While this many writers wait for reports, the next one begins a little later and has more of their blocks.
 BUSY_WRITERS = 4
 GATHER_S = 0.005
+# Far less than an election takes after the death of a leader.
+SOON_S = 0.05
 # More would hold up the event loops of both sides; a million blocks are reported in parts.
 BLOCKS_PER_MESSAGE_MAX = 5_000
 CHANGES_PER_REPORT_MAX = 2_500
@@ -111,6 +113,7 @@ class MasterReporter:
         self._wake = asyncio.Event()
         # Callers that wait for a report that begins after their call; the next report takes them.
         self._asked: list[asyncio.Future[None]] = []
+        self._soon: asyncio.TimerHandle | None = None
         self._began_s: float | None = None
         self._to_free: set[BlockId] = set()
         self._free_next: deque[BlockId] = deque()
@@ -144,6 +147,11 @@ class MasterReporter:
         self._asked.append(asked)
         self._wake.set()
         return asked
+
+    def report_soon(self) -> None:
+        """Report within `SOON_S`, together with whatever else changes until then."""
+        if self._soon is None:
+            self._soon = asyncio.get_running_loop().call_later(SOON_S, self._wake.set)
 
     def register_soon(self) -> None:
         """Register again, since the master no longer knows this worker."""
@@ -223,6 +231,9 @@ class MasterReporter:
         while True:
             pause_s = self._settings.interval_s
             asked, self._asked = self._asked, []
+            if self._soon is not None:
+                self._soon.cancel()
+                self._soon = None
             self._began_s = self._clock()
             try:
                 if await self._beat():

@@ -149,6 +149,18 @@ class Reporting:
         if unanswered := [report for report in reports if not report.done()]:
             await asyncio.wait(unanswered, timeout=STANDBYS_TIMEOUT_S)
 
+    async def commit_small(self, block: CommittedBlock) -> None:
+        """Report a small block to the leader; the standbys get it soon afterwards, with others.
+
+        Waiting for them would take a third of the time of a small file. A leader that takes over in between makes
+        readers wait for the location (`ops/get_status.py`).
+        """
+        try:
+            await self._commit_at_leader(block)
+        finally:
+            for reporter in self._answering_standbys():
+                reporter.report_soon()
+
     async def _commit_at_leader(self, block: CommittedBlock) -> None:
         try:
             # A leader that has just begun asks to try again until this worker has registered. A worker that is stopping
@@ -193,14 +205,13 @@ class Reporting:
 
     def _report_to_standbys(self) -> list[asyncio.Future[None]]:
         """Begin a report to every standby that accepts reports."""
+        return [reporter.report_now() for reporter in self._answering_standbys()]
+
+    def _answering_standbys(self) -> list[MasterReporter]:
         if not self._to_all or self._started_s is None:
             return []
         leader = self._known.address
-        return [
-            reporter.report_now()
-            for address, reporter in self._reporters.items()
-            if address != leader and reporter.is_answering
-        ]
+        return [reporter for at, reporter in self._reporters.items() if at != leader and reporter.is_answering]
 
     async def _leading_reporter(self) -> MasterReporter:
         if not self._to_all:

@@ -47,12 +47,17 @@ class WriteStreams:
         commit_in_ufs: CommitInUfs,
         metrics: WorkerMetrics,
         ask_master: AskMaster | None = None,
+        commit_small: Commit | None = None,
     ) -> None:
-        """ask_master  calls the master that permits the publication; None publishes without one"""
+        """
+        ask_master    calls the master that permits the publication; None publishes without one
+        commit_small  is used instead of `commit` for PutBlock
+        """
         self._publisher = None if ask_master is None else Publisher(ask_master)
         self._blocks = blocks
         self._mounts = mounts
         self._commit = commit
+        self._commit_small = commit_small or commit
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
 
@@ -85,7 +90,7 @@ class WriteStreams:
         command = pb.WriteRequestCommand(
             id=request.id, tier=request.tier, medium_type=request.mediumType, space_to_reserve=len(data)
         )
-        target = NewBlock(self._blocks, await self._create(command), self._commit)
+        target = NewBlock(self._blocks, await self._create(command), self._commit_small)
         self._metrics.active_writes += 1
         try:
             await target.write(data)

@@ -69,7 +69,7 @@ async def copy_content(
     """Take the place of the function that reads and writes through workers."""
     master, defaults, length = cast(_Client, fs._master), fs.defaults, reader.version.length
     options = request_options.create_file(defaults, **wanted)
-    created, _, _ = await master.create_file(target, options)
+    created, *_ = await master.create_file(target, options)
     await storage_of(created.ufs_path).put(plain(created.ufs_path), bytes(length))
     if before_end is not None:
         await before_end()

@@ -18,6 +18,7 @@ class Writer:
     """A new file; each worker in `down` fails it, and is found in turn."""
 
     is_removed = True
+    is_refused = False
     error: type[AlluxioError] = Unavailable
     status = SimpleNamespace(path="/f")
 

@@ -92,6 +92,14 @@ async def test_the_lines_are_those_of_2_9(tmp_path: Path) -> None:
     assert told == OFFICIAL.splitlines()
 
 
+async def test_a_small_file_is_recorded_with_its_permissions(tmp_path: Path) -> None:
+    """If its creation were deferred, the record would look like that of a path that is gone."""
+    async with audited(tmp_path).master() as harness:
+        harness.call = Client(harness).call  # type: ignore[method-assign]
+        await harness.create("/f", operation=1, lengthBytes=1, mayBeDeferred=True)
+    assert "perm=root:root:rw-r--r--" in lines(tmp_path)[-1]
+
+
 async def test_a_refused_call_is_reported_and_a_name_makes_up_no_line(tmp_path: Path) -> None:
     """The log has to show attempts to get access, and a name may contain a line end."""
     async with audited(tmp_path).master() as harness:

@@ -254,6 +254,26 @@ async def test_standbys_know_a_block_before_its_writer_goes_on(tmp_path: Path, m
             assert reported(leader.heartbeats, "addedBlocks") == [], "the leader knows by the commit"
 
 
+async def test_small_blocks_reach_the_standbys_soon_and_together(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Their writers do not wait; but with the next regular report, a new leader would hold up readers for a second."""
+    monkeypatch.setattr(sys.modules[__name__], "SETTINGS", replace(SETTINGS, interval_s=300))
+    monkeypatch.setattr(reporting_module, "STANDBYS_TIMEOUT_S", 300)
+    monkeypatch.setattr(heartbeat_module, "OVERDUE_S", 300)
+    leader, standby = OneOfMany(True), OneOfMany(False)
+    async with masters_of(leader, standby) as cluster, a_worker(tmp_path, cluster) as (reporting, blocks, _):
+        await reporting.register()
+        async with in_background(reporting.run()):
+            await until(lambda: leader.heartbeats and standby.heartbeats)
+            standby.asleep = asyncio.Event()
+            for block in (A, B):
+                async with asyncio.timeout(30):
+                    await reporting.commit_small(await put(blocks, block, b"data"))
+            standby.asleep.set()
+            await until(lambda: {*reported(standby.heartbeats, "addedBlocks")} == {A, B})
+
+
 async def test_a_hung_standby_holds_writers_up_only_once(tmp_path: Path) -> None:
     """One master under SIGSTOP must not cost every small file a tenth of a second."""
     leader, standby = OneOfMany(True), OneOfMany(False)

@@ -317,6 +317,10 @@ class LmdbReadTx:
         if table is MOUNTS:
             mounts: V | None = self._mount_table()
             return mounts
+        if table is COUNTERS:
+            counter: V | None = self._store._counters.get(key)  # type: ignore[call-overload]
+            if counter is not None and self._store._version == self._version:
+                return counter
         return _read(self._transaction, self._databases, table, key)
 
     def scan(

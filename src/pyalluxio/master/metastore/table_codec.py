@@ -248,6 +248,10 @@ def _decode_int(data: bytes) -> int:
 
 _FLAGS_BY_INT = Codec(_INT.pack, _encode_flag, _decode_flag, _int_of)
 
+_TEXTS = _by_text(_same, _same)
+# Every call of a worker reads the cluster's id.
+_TEXTS.decode = lru_cache(maxsize=16)(_TEXTS.decode)
+
 CODECS: dict[str, Codec] = {
     tables.INODES.name: _by_int(inode_codec.encode, inode_codec.decode),
     tables.EDGES.name: Codec(_int_text_key, _encode_edge, _decode_edge, _edge_of, has_buckets=True, head_bytes=8),
@@ -255,7 +259,7 @@ CODECS: dict[str, Codec] = {
     tables.MOUNTS.name: _by_int(_encode_mounts, _decode_mounts),
     tables.UFS_MODES.name: _by_text(int, UfsMode),
     tables.COUNTERS.name: _rows_by_text(_encode_counter, _same),
-    tables.TEXTS.name: _by_text(_same, _same),
+    tables.TEXTS.name: _TEXTS,
     tables.TTL.name: Codec(lambda key: _PAIR.pack(*key), _encode_flag, _decode_flag, _pair_of),
     tables.PINNED.name: _FLAGS_BY_INT,
     tables.TO_BE_PERSISTED.name: _FLAGS_BY_INT,

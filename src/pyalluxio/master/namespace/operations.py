@@ -205,6 +205,10 @@ class FileSystemMaster:
         """Continue at the journaled limits of ids, for a new term."""
         self._ids = None
 
+    def journaled_file_id(self, view: ReadContext) -> int | None:
+        """Return an id that no leader will give to another file; None if that needs a commit."""
+        return None if self._ids is None else self._ids.journaled_file(view.tx)
+
     def context_of(self, batch: Batch, user: str | None = None) -> OpContext:
         """Return the context of an operation in a batch."""
         name = self.user if user is None else user
@@ -241,7 +245,7 @@ class FileSystemMaster:
 
         begun    its intent and the lock on its paths, if they exist already
         """
-        if planned.operation.is_long:
+        if planned.operation.is_long or planned.operation.has_steps:
             self.check_serving()
             return await self._write_with_storage(planned, planned.paths, begun)
         with self.view(planned.user) as context:

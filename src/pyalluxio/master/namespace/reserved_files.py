@@ -1,4 +1,4 @@
-"""Files that have an id and no journal entry yet, while workers link their blocks; see `ops.create_whole_file`.
+"""Files that have an id and no journal entry yet, while workers get their blocks; see `ops.create_whole_file`.
 
 Until its commit, such a file has no inode, and its blocks would count as those of a deleted file.
 
@@ -32,6 +32,7 @@ class _Reservation(Struct):
     user: str
     fence: Fence
     began_s: float
+    holds_directory: bool
     is_taken: bool = False
 
 
@@ -47,8 +48,9 @@ class ReservedFiles:
             self._by_id.popitem(last=False)
         return len(self._by_id) < FILES_MAX
 
-    def add(self, file: ReservedFile, user: str, fence: Fence) -> None:
-        self._by_id[file.id] = _Reservation(file, user, fence, self._clock.monotonic_s())
+    def add(self, file: ReservedFile, user: str, fence: Fence, *, holds_directory: bool) -> None:
+        """Protect a file. `holds_directory`: its directory does not count as empty meanwhile."""
+        self._by_id[file.id] = _Reservation(file, user, fence, self._clock.monotonic_s(), holds_directory)
 
     def protects(self, file_id: int) -> bool:
         """Return whether a file may still be created, so that its blocks must stay."""
@@ -58,7 +60,8 @@ class ReservedFiles:
     def has_any_in(self, directory: str) -> bool:
         """Return whether a file is about to be created in a directory, which therefore does not count as empty."""
         return any(
-            paths.parent(each.file.request.path) == directory and self._is_usable(each) for each in self._by_id.values()
+            each.holds_directory and paths.parent(each.file.request.path) == directory and self._is_usable(each)
+            for each in self._by_id.values()
         )
 
     def create(self, file_id: int, path: str, user: str, emit: Callable[[ReservedFile], None]) -> None:

@@ -25,12 +25,14 @@ ChangeRequest = (
 class Operation(Struct, frozen=True):
     """plan(context, request) returns steps, at once or in parts; run(context, request, results) changes the state.
 
-    is_long  `run` is a generator of chunks
+    is_long    `run` is a generator of chunks
+    has_steps  nearly always, so it is planned under its lock only
     """
 
     plan: Callable[..., Any]
     run: Callable[..., Any]
     is_long: bool = False
+    has_steps: bool = False
 
 
 class Planned(Struct, frozen=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
@@ -39,6 +40,14 @@ class CreateFileRequest(CreateRequest):
     replication_min: int = 0
     replication_max: int = 0
     overwrite: bool = False
+
+
+class Content(Struct, frozen=True):
+    """What workers have of a file whose id was reserved."""
+
+    file_id: int
+    length_bytes: int
+    block_ids: tuple[int, ...]
 
 
 def beside(
@@ -123,12 +132,8 @@ def plan(context: ReadContext, request: CreateFileRequest) -> tuple[UfsStep, ...
     return tuple(steps)
 
 
-def run(
-    context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS, *, file_id: int | None = None
-) -> FileInfo:
+def run(context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS) -> FileInfo:
     """Create the file and return its status; if repeated with the same operation id, only return its status.
-
-    file_id  one that was reserved for it
 
     Raises:  FileAlreadyExists; FileDoesNotExist: a parent; InvalidPath; InvalidArgument: the block size; Internal: the
              replication numbers; AccessDenied; StalePlan.
@@ -136,6 +141,13 @@ def run(
     if context.is_done(request.operation_id):
         info: FileInfo = get_status.run(context, request.path)
         return info
+    return file_info(context, add(context, request, results), request.path)
+
+
+def add(
+    context: OpContext, request: CreateFileRequest, results: UfsResults = NO_RESULTS, content: Content | None = None
+) -> Inode:
+    """Create the file and return its inode; with `content` it is complete. Raises like `run`."""
     found = check(context, request)
     create_path.check_results(context, found, request, results)
     existing = found.inode
@@ -149,7 +161,7 @@ def run(
         create_path.persist_ancestors(context, found, results)
     create_path.touch_parent(context, found.deepest, request)
     parent = create_path.create_missing_parents(context, found, request, results)
-    return file_info(context, _add_file(context, parent, request, file_id), request.path)
+    return _add_file(context, parent, request, content)
 
 
 def check(context: ReadContext, request: CreateFileRequest) -> Lookup:
@@ -196,11 +208,11 @@ def _check_storable(context: ReadContext, path: str) -> None:
         )
 
 
-def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest, file_id: int | None) -> Inode:
+def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest, content: Content | None) -> Inode:
     now = context.now_ms
     owner, group = create_path.creator(context, parent)
     acl, _ = create_path.inherited_acl(parent, owner, group, request.mode)
-    inode_id = context.ids.file(context.tx, context.emit) if file_id is None else file_id
+    inode_id = context.ids.file(context.tx, context.emit) if content is None else content.file_id
     context.emit(
         InodeFileEntry(
             id=inode_id,
@@ -211,8 +223,9 @@ def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest, fil
             creation_time_ms=now,
             last_modification_time_ms=now,
             block_size_bytes=request.block_size_bytes,
-            length=0,
-            completed=False,
+            length=0 if content is None else content.length_bytes,
+            completed=content is not None,
+            blocks=() if content is None else content.block_ids,
             cacheable=request.path.startswith(context.settings.whitelist),
             ttl=request.ttl_ms,
             ufs_fingerprint="",

@@ -22,19 +22,14 @@ BLOCKS_AT_ONCE_MAX = 10_000
 
 
 def run(
-    context: OpContext,
-    request: CreateFileRequest,
-    length_bytes: int,
-    *,
-    all_blocks: bool = False,
-    file_id: int | None = None,
+    context: OpContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool = False
 ) -> tuple[FileInfo, int | None]:
     """Create a file that needs nothing of the under storage; return its status, and its first block if it got any.
 
     Raises:  like `create_file.run`.
     """
     is_repeated = context.is_done(request.operation_id)
-    info = create_file.run(context, request, file_id=file_id)
+    info = create_file.run(context, request)
     if request.operation_id is None or not gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
         return info, None
     block = block_id(container_id(info.file_id), 0)

@@ -1,6 +1,6 @@
-"""A file whose blocks are linked from other files is created, completed and given its path in one commit.
+"""A small file, or one of linked blocks, is created, completed and given its path in one commit.
 
-Only its id is needed before, since the ids of its blocks follow from it. The entries are those of the three calls.
+Only its id is needed before, since the ids of its blocks follow from it.
 """
 
 from __future__ import annotations
@@ -10,18 +10,22 @@ from contextlib import suppress
 from msgspec import Struct
 from msgspec.structs import replace
 
+from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FileDoesNotExist
 from pyalluxio.ids import block_id, container_id
+from pyalluxio.journal.entries import BlockInfoEntry
 from pyalluxio.master.ops import complete_file, create_file, create_small_file, rename
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.ops.create_path import XAttrPropagation
+from pyalluxio.master.ops.load_metadata import block_lengths
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.state.inode_tree import lookup
 
 
 class ReservedFile(Struct, frozen=True):
-    """A file that is yet to be created, at a temporary path."""
+    """A file that is yet to be created, at its own path or a temporary one."""
 
     id: int
     request: CreateFileRequest
@@ -33,7 +37,7 @@ class ReservedFile(Struct, frozen=True):
         return range(first, first + -(-self.length_bytes // self.request.block_size_bytes))
 
 
-def is_possible(context: ReadContext, request: CreateFileRequest, length_bytes: int) -> bool:
+def is_possible(context: ReadContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool) -> bool:
     """Return whether a new file can wait for its journal entry.
 
     Repeated calls must be recognized for that, and its directory must exist: creating that later could undo a delete.
@@ -42,18 +46,9 @@ def is_possible(context: ReadContext, request: CreateFileRequest, length_bytes: 
         not request.write_type.is_through
         and context.settings.retry_cache_enabled
         and not context.is_done(request.operation_id)
-        and create_small_file.gets_blocks(context, request, length_bytes, all_blocks=True)
+        and create_small_file.gets_blocks(context, request, length_bytes, all_blocks=all_blocks)
         and len(lookup(context.tx, request.path).missing) <= 1
     )
-
-
-def reserve(context: OpContext, request: CreateFileRequest, length_bytes: int) -> ReservedFile:
-    """Check that a file can be created, and take an id for it; only one call in a thousand emits an entry.
-
-    Raises:  like `create_file.run`.
-    """
-    create_file.check(context, request)
-    return ReservedFile(context.ids.file(context.tx, context.emit), replace(request, recursive=False), length_bytes)
 
 
 def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest, move: RenameRequest | None) -> None:
@@ -63,11 +58,19 @@ def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest,
 
     Raises:  FileDoesNotExist: a block has vanished.  Those of `create_file.run`.
     """
-    for block in file.block_ids:
+    block_ids = tuple(file.block_ids)
+    for block in block_ids:
         if not context.locations(block):
             raise FileDoesNotExist(f'No worker has block {block} of "{file.request.path}" any more: write it again.')
-    create_small_file.run(context, file.request, file.length_bytes, all_blocks=True, file_id=file.id)
-    complete_file.run(context, completion)
+    xattr = file.request.xattr | (completion.xattr or {})
+    request = replace(file.request, operation_id=completion.operation_id, xattr=xattr)
+    if completion.xattr:  # those are not for its directory
+        request.xattr_propagation = XAttrPropagation.LEAF_NODE
+    inode = create_file.add(context, request, content=create_file.Content(file.id, file.length_bytes, block_ids))
+    for block, length in zip(block_ids, block_lengths(file.length_bytes, request.block_size_bytes), strict=True):
+        context.emit(BlockInfoEntry(block, length))
+    if completion.persistence_wait_ms is not None:
+        complete_file.schedule_persist(context, inode, paths.without_mark(request.path), completion.persistence_wait_ms)
     if move is not None:
         with suppress(AlluxioError):
             if not rename.plan(context, move):

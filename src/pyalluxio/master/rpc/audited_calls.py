@@ -96,6 +96,8 @@ class Audited:
             await self._log.room()
             message = parse(request) if type(request) is bytes else request
             gone = self._permissions(message.alluxioPath) if handler.method.name == "Unmount" else None
+            if handler.method.name == "CreateFile":
+                request.options.mayBeDeferred = False  # the record shows the new file's owner and mode
             began_s, error = time.perf_counter(), None
             try:
                 response = function(request, call)

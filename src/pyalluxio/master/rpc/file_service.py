@@ -7,6 +7,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from pyalluxio import path as paths
 from pyalluxio.errors import DirectoryNotEmpty, FileAlreadyExists, Unknown
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
@@ -29,6 +31,7 @@ from pyalluxio.master.ops import (
 )
 from pyalluxio.master.ops.changes import Operation, Planned, may_need_storage
 from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc import file_requests as requests
@@ -82,8 +85,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._unlisted.check_free(call.user, wanted)
         is_only_here = wanted.overwrite and await self._is_only_here(call.user, wanted)
         is_hidden = request.options.hiddenUntilComplete
-        is_linked = is_hidden and request.options.withAllBlocks
-        if is_linked and (reserved := await self._reserve(call.user, wanted, request.options.lengthBytes)):
+        may_wait = request.options.mayBeDeferred or (is_hidden and request.options.withAllBlocks)
+        reserved = await self._reserve(call.user, wanted, request.options) if may_wait else None
+        if reserved is not None:
             info, block_id = reserved
         elif is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
             info, block_id = await self._create_beside(call.user, wanted, request.options)
@@ -93,6 +97,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             self._master.published.overwrite(info.fileId)
             if not wanted.write_type.is_through:
                 self._overwritten.look(wanted.path, info.fileId)
+        if reserved is not None:
+            return messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id, isDeferred=True)
         self._writers.created(info.path, call)
         self._metadata.absent.forget(wanted.path)
         return messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id)
@@ -109,17 +115,23 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 return file_info_message(info), block_id
         return file_info_message(await self._master.change(user, wanted)), None
 
-    async def _reserve(self, user: str, wanted: CreateFileRequest, length_bytes: int) -> tuple[Any, int | None] | None:
+    async def _reserve(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None] | None:
         """Answer like `_create_beside`, but leave the creation to CompleteFile; None if that is not possible."""
-        master = self._master
+        master, length_bytes, is_hidden = self._master, options.lengthBytes, options.hiddenUntilComplete
         with master.view(user) as context:
-            if not (master.reserved.has_room() and create_whole_file.is_possible(context, wanted, length_bytes)):
+            is_possible = create_whole_file.is_possible(context, wanted, length_bytes, all_blocks=options.withAllBlocks)
+            if not (is_possible and master.reserved.has_room()):
                 return None
-            chosen = create_file.beside(context, wanted, secrets.randbits(64), renews=True, is_hidden=True)
+            chosen = wanted
+            if is_hidden or wanted.overwrite:
+                chosen = create_file.beside(context, wanted, secrets.randbits(64), renews=True, is_hidden=is_hidden)
+            create_file.check(context, chosen)
             ufs_path = context.mounts.resolve(chosen.path).ufs_path
-        fence = master.pipeline.fence()
-        file = await master.write(user, lambda context: create_whole_file.reserve(context, chosen, length_bytes))
-        master.reserved.add(file, user, fence)
+            fence, file_id = master.pipeline.fence(), master.journaled_file_id(context)
+        if file_id is None:
+            file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
+        file = ReservedFile(file_id, replace(chosen, recursive=False), length_bytes)
+        master.reserved.add(file, user, fence, holds_directory=is_hidden)
         info = messages.FileInfo(
             fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
         )
@@ -211,6 +223,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
             if move is not None and move.replaces_file:
                 self._overwritten.completed(move.new_path)
+            self._metadata.absent.forget(wanted.path if move is None else move.new_path)
         else:
             await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
         self._writers.completed(wanted.path)

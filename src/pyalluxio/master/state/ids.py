@@ -42,6 +42,13 @@ class IdAllocator:
         """Return the id of a new file."""
         return file_id(self.container(tx, emit))
 
+    def journaled_file(self, committed: ReadTx) -> int | None:
+        """Return the id of a new file without an entry; None if the ids below the committed limit are used up."""
+        if self._next_container >= (committed.get(COUNTERS, CONTAINER_LIMIT) or 0):
+            return None
+        self._next_container += 1
+        return file_id(self._next_container - 1)
+
     def directory(self, tx: ReadTx, emit: Callable[[Entry], None]) -> int:
         """Return the id of a new directory; emits the next one."""
         # If it is not ours, it is from an earlier term, or the batch that took ours was lost.

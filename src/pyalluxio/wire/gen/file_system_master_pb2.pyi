@@ -298,17 +298,19 @@ class CreateDirectoryPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CreateDirectoryPOptions, _Mapping]] = ...) -> None: ...
 
 class CreateFilePResponse(_message.Message):
-    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId")
+    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
     KNOWSFILEIDS_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
+    ISDEFERRED_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
     knowsFileIds: bool
     onlyBlockId: int
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ...) -> None: ...
+    isDeferred: bool
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -336,6 +338,7 @@ class CreateFilePOptions(_message.Message):
     HIDDENUNTILCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     LENGTHBYTES_FIELD_NUMBER: _ClassVar[int]
     WITHALLBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    MAYBEDEFERRED_FIELD_NUMBER: _ClassVar[int]
     blockSizeBytes: int
     recursive: bool
     mode: _common_pb2.PMode
@@ -356,7 +359,8 @@ class CreateFilePOptions(_message.Message):
     hiddenUntilComplete: bool
     lengthBytes: int
     withAllBlocks: bool
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ...) -> None: ...
+    mayBeDeferred: bool
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -1,0 +1,90 @@
+"""What happens between the reservation of a small file's id and the commit that creates it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.errors import AlreadyExists, NotFound
+from tests.e2e import cluster
+from tests.e2e.cluster import Cluster
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.e2e
+
+Interrupt = Callable[[str, Callable[[], object]], None]
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    master = {"alluxio.master.worker.connect.wait.time": "1s"}
+    with cluster.running(tmp_path_factory.mktemp("small"), master=master) as running:
+        wait_until(lambda: "The feature level is now" in running.master.log_text(), 60, "the feature level")
+        yield running
+
+
+@pytest.fixture
+def fs(served: Cluster) -> Iterator[FileSystem]:
+    with served.file_system() as files:
+        yield files
+
+
+@pytest.fixture
+def before(monkeypatch: pytest.MonkeyPatch) -> Iterator[Interrupt]:
+    """Run a function once, before a step of the next writer."""
+    deferred: list[bool] = []
+
+    def interrupt(step: str, function: Callable[[], object]) -> None:
+        usual = getattr(AsyncFileWriter, step)
+
+        async def interrupted(writer: AsyncFileWriter, *arguments: Any) -> Any:
+            monkeypatch.setattr(AsyncFileWriter, step, usual)
+            deferred.append(writer._file.is_deferred)
+            await asyncio.to_thread(function)
+            return await usual(writer, *arguments)
+
+        monkeypatch.setattr(AsyncFileWriter, step, interrupted)
+
+    yield interrupt
+    assert deferred == [True]
+
+
+@pytest.mark.parametrize(("step", "old"), [("_open_block", None), ("_complete", None), ("_complete", b"old")])
+def test_a_new_leader_does_not_fail_the_write(
+    served: Cluster, fs: FileSystem, before: Interrupt, step: str, old: bytes | None
+) -> None:
+    folder = f"/{step}-{old is None}"
+    fs.create_directory(folder)
+    if old is not None:
+        fs.write_bytes(f"{folder}/f", old)
+    before(step, lambda: (served.master.kill(), served.master.start()))
+    fs.write_bytes(f"{folder}/f", b"new", overwrite=old is not None)
+    fs.persist(f"{folder}/f", wait_s=60)
+    assert fs.read_bytes(f"{folder}/f") == b"new"
+    assert {path.name: path.read_bytes() for path in (served.ufs / folder[1:]).iterdir()} == {"f": b"new"}
+
+
+def test_another_writer_keeps_the_path_that_it_took(fs: FileSystem, before: Interrupt) -> None:
+    before("_complete", lambda: fs.write_bytes("/taken", b"theirs"))
+    with pytest.raises(AlreadyExists, match="/taken"):
+        fs.write_bytes("/taken", b"ours")
+    assert fs.read_bytes("/taken") == b"theirs"
+
+
+def test_an_overwrite_replaces_a_file_that_has_appeared(fs: FileSystem, before: Interrupt) -> None:
+    before("_complete", lambda: fs.write_bytes("/replaced", b"theirs"))
+    fs.write_bytes("/replaced", b"ours", overwrite=True)
+    assert fs.read_bytes("/replaced") == b"ours"
+
+
+def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt) -> None:
+    fs.create_directory("/gone")
+    before("_complete", lambda: fs.delete("/gone"))
+    with pytest.raises(NotFound, match="gone"):
+        fs.write_bytes("/gone/f", b"ours")
+    assert not fs.exists("/gone")
