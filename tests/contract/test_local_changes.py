@@ -46,6 +46,17 @@ async def test_the_usual_case_takes_one_step(written: Written, synced: list[list
     assert (written.target.read_bytes(), written.source.exists(), synced) == (b"data", False, [["file"]])
 
 
+@pytest.mark.parametrize(("is_provisional", "expected"), [(False, ["file", "folder"]), (True, ["file"])])
+async def test_the_content_of_a_provisional_file_is_synced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_provisional: bool, expected: list[str]
+) -> None:
+    """Its publication only syncs its final name."""
+    found: list[str] = []
+    monkeypatch.setattr(os, "fsync", lambda at: found.append("folder" if os.path.isdir(at) else "file"))  # noqa: PTH112
+    await LocalUfs(str(tmp_path)).write(f"{tmp_path}/f", b"data", CreateOptions(is_provisional=is_provisional))
+    assert found == expected
+
+
 async def test_a_rename_from_a_temporary_name_is_synced(written: Written, synced: list[list[str]]) -> None:
     """After a power cut the file had its temporary name again, though it counted as persisted and could be evicted."""
     await written.store.rename_file(str(written.source), str(written.target))

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from concurrent.futures import Executor
+from concurrent.futures import Executor, Future
+from contextlib import suppress
 from typing import TypeVar
 
 T = TypeVar("T")
@@ -16,9 +17,30 @@ async def to_the_end(threads: Executor, function: Callable[[], T]) -> T:
     A cancelled caller waits for it as well: it would otherwise close a file that the thread is about to write to, whose
     descriptor the next opened file gets, or reuse bytes that the thread still reads.
     """
-    running = asyncio.get_running_loop().run_in_executor(threads, function)
+    running = threads.submit(function)
     try:
-        return await asyncio.shield(running)
+        await _end_of(running)
     except asyncio.CancelledError:
-        await asyncio.wait([running])
+        await _end_of(running)
         raise
+    try:
+        return running.result()
+    finally:
+        del running  # its error's traceback refers to this frame
+
+
+def _end_of(running: Future[T]) -> asyncio.Future[None]:
+    """Return a future that may be cancelled alone. `run_in_executor` with `shield` takes twice the time."""
+    loop = asyncio.get_running_loop()
+    ended: asyncio.Future[None] = loop.create_future()
+
+    def settle() -> None:
+        if not ended.done():
+            ended.set_result(None)
+
+    def wake(_: object) -> None:
+        with suppress(RuntimeError):  # the loop is closed
+            loop.call_soon_threadsafe(settle)
+
+    running.add_done_callback(wake)
+    return ended

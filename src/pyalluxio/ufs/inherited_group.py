@@ -9,13 +9,12 @@ import grp
 import os
 import pwd
 import stat
-from pathlib import Path
 
 
 def group_id_given(folder: str) -> int | None:
     """Return the id of the group that a folder gives to new files; None: they get that of their process."""
     try:
-        found = Path(folder).stat()
+        found = os.stat(folder)  # noqa: PTH116 - for every new file; a Path takes longer than the call
     except OSError:
         return None
     return found.st_gid if found.st_mode & stat.S_ISGID else None
@@ -32,7 +31,7 @@ def is_first_group(owner: str | int, group_id: int) -> bool:
 
 def group_to_set(path: str, owner: str, group: str) -> str:
     """Return the group to set on a new path; "" keeps the one that it has inherited from its folder."""
-    if not group or group_id_given(str(Path(path).parent)) is None:
+    if not group or group_id_given(os.path.dirname(path)) is None:  # noqa: PTH120
         return group
     try:
         return "" if is_first_group(owner, grp.getgrnam(group).gr_gid) else group

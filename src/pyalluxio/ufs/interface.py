@@ -61,6 +61,7 @@ class CreateOptions(Struct, frozen=True):
 
     unfinished_path  the temporary path for a store that needs one; "": next to the file
     length_bytes     of the whole file, if known: buckets can then store larger files
+    is_provisional   it is renamed before anything relies on it, so only its content has to survive a power cut
     """
 
     owner: str = ""
@@ -69,6 +70,7 @@ class CreateOptions(Struct, frozen=True):
     create_parents: bool = True
     unfinished_path: str = ""
     length_bytes: int | None = None
+    is_provisional: bool = False
 
 
 class MkdirOptions(Struct, frozen=True):

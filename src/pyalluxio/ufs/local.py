@@ -15,16 +15,13 @@ import asyncio
 import contextlib
 import errno
 import functools
-import grp
 import logging
 import os
-import pwd
 import secrets
 import shutil
 import socket
 import stat
-import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import ParamSpec, TypeVar
 
@@ -40,10 +37,11 @@ from pyalluxio.errors import (
 )
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import local_deletes
+from pyalluxio.ufs import local_owners as owners
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.cross_device import move_directory, move_file
 from pyalluxio.ufs.host_mounts import is_same_mount
-from pyalluxio.ufs.inherited_group import group_id_given, group_to_set, is_first_group, may_keep_bit
+from pyalluxio.ufs.inherited_group import group_to_set
 from pyalluxio.ufs.interface import (
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
@@ -64,8 +62,6 @@ from pyalluxio.ufs.sorted_names import SortedNames
 log = logging.getLogger(__name__)
 
 THREADS_MAX = 16
-_NAME_CACHE_SECONDS = 60
-_MODE_BITS = 0o777
 _DEFAULT_ACL = "system.posix_acl_default"
 
 WRITE_BEHIND_BYTES = 4 << 20
@@ -141,7 +137,7 @@ class LocalUfs(Ufs):
         return _LocalWriter(where, names[-1], descriptor, self.root)
 
     async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
-        return await self._run(_write_file, local_path(path), data, options, self.root)
+        return await self._run(write_file, local_path(path), data, options, self.root)
 
     async def publish(self, source: str, target: str, options: CreateOptions) -> UfsStatus | None:
         """Give a written file its final name, durably, in one step on a thread; return its status.
@@ -149,7 +145,12 @@ class LocalUfs(Ufs):
         Returns None, without any change, unless this is the usual case: the file has the length and the attributes in
         `options`, and the name is free, in a folder of the same file system that gives no group to its files.
         """
-        return await self._change(_publish_written, local_path(source), local_path(target), options)
+        return (await self.publish_all([(source, target, options)]))[0]
+
+    async def publish_all(self, files: Sequence[tuple[str, str, CreateOptions]]) -> Sequence[UfsStatus | None]:
+        """Like `publish`, for the sources, targets and options of several files; each folder is synced once."""
+        paths = [local_path(path) for source, target, _ in files for path in (source, target)]
+        return await self._change(_publish_all_written, [options for _, _, options in files], *paths)
 
     async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
         return await self._run(_make_directory, local_path(path), options, self.root)
@@ -167,13 +168,13 @@ class LocalUfs(Ufs):
         await self._change(_rename_directory, local_path(source), local_path(target))
 
     async def given_group(self, path: str) -> str:
-        return await self._run(_given_group, local_path(path))
+        return await self._run(owners.given_group, local_path(path))
 
     async def set_owner(self, path: str, owner: str, group: str) -> None:
-        await self._change(_set_owner, local_path(path), owner, group)
+        await self._change(owners.set_owner, local_path(path), owner, group)
 
     async def set_mode(self, path: str, mode: int) -> None:
-        await self._change(_set_mode, local_path(path), mode)
+        await self._change(owners.set_mode, local_path(path), mode)
 
     async def space(self) -> tuple[int, int]:
         total, used, _ = await self._run(shutil.disk_usage, self.root)
@@ -511,34 +512,17 @@ def _log_loop(link: str, target: str) -> None:
 def _as_status(name: str, found: os.stat_result) -> UfsStatus:
     is_directory = stat.S_ISDIR(found.st_mode)
     modified_ms = found.st_mtime_ns // 1_000_000
-    minute = int(time.monotonic() // _NAME_CACHE_SECONDS)
+    minute = owners.this_minute()
     return UfsStatus(
         name=name,
         is_directory=is_directory,
         length_bytes=0 if is_directory else found.st_size,
-        owner=_user_name(found.st_uid, minute),
-        group=_group_name(found.st_gid, minute),
-        mode=found.st_mode & _MODE_BITS,
+        owner=owners.user_name(found.st_uid, minute),
+        group=owners.group_name(found.st_gid, minute),
+        mode=found.st_mode & owners.MODE_BITS,
         last_modified_ms=modified_ms,
         content_hash=None if is_directory else content_hash(found.st_size, modified_ms),
     )
-
-
-@functools.lru_cache(maxsize=4096)
-def _user_name(uid: int, minute: int) -> str:
-    """Return the user's name; `minute` makes a cached result expire."""
-    try:
-        return pwd.getpwuid(uid).pw_name
-    except KeyError:
-        return str(uid)
-
-
-@functools.lru_cache(maxsize=4096)
-def _group_name(gid: int, minute: int) -> str:
-    try:
-        return grp.getgrgid(gid).gr_name
-    except KeyError:
-        return str(gid)
 
 
 def _read(path: str, offset: int, length: int) -> bytes:
@@ -606,12 +590,14 @@ def _open_for_write(path: str, names: list[str], options: CreateOptions, root: s
         with contextlib.suppress(FileNotFoundError):
             os.lstat(path)
     try:
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, options.mode & _MODE_BITS)
+        descriptor = os.open(
+            temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, options.mode & owners.MODE_BITS
+        )
     except OSError as error:
         error.filename = path  # the message should not have the temporary name
         raise
-    os.fchmod(descriptor, options.mode & _MODE_BITS)
-    _try_owner(temporary, options.owner, group_to_set(temporary, options.owner, options.group))
+    os.fchmod(descriptor, options.mode & owners.MODE_BITS)
+    owners.try_owner(temporary, options.owner, group_to_set(temporary, options.owner, options.group))
     return descriptor
 
 
@@ -632,7 +618,8 @@ def _sync_and_close(descriptor: int) -> None:
         os.close(descriptor)
 
 
-def _write_file(path: str, data: bytes, options: CreateOptions, root: str) -> UfsStatus | None:
+def write_file(path: str, data: bytes, options: CreateOptions, root: str) -> UfsStatus | None:
+    """The blocking half of `LocalUfs.write`."""
     temporary = temporary_name(path)
     descriptor = _open_for_write(path, [temporary], options, root)
     try:
@@ -640,8 +627,18 @@ def _write_file(path: str, data: bytes, options: CreateOptions, root: str) -> Uf
     except OSError:
         _discard(descriptor, temporary)
         raise
-    _publish(descriptor, temporary, path, root, only_new=False)
+    _publish(descriptor, temporary, path, root, only_new=False, is_provisional=options.is_provisional)
     return _status(path, root)
+
+
+def _publish_all_written(options: Sequence[CreateOptions], *paths: str) -> list[UfsStatus | None]:
+    """`paths` has the source and the target of each file."""
+    targets = paths[1::2]
+    statuses = [_publish_written(*file) for file in zip(paths[::2], targets, options, strict=True)]
+    published = (target for target, status in zip(targets, statuses, strict=True) if status is not None)
+    for target in {os.path.dirname(target): target for target in published}.values():
+        _sync_name(target)
+    return statuses
 
 
 def _publish_written(source: str, target: str, options: CreateOptions) -> UfsStatus | None:
@@ -654,7 +651,6 @@ def _publish_written(source: str, target: str, options: CreateOptions) -> UfsSta
         os.rename(source, target)
     except OSError:
         return None  # the caller takes the single steps, and reports their errors
-    _sync_name(target)
     return status
 
 
@@ -697,8 +693,12 @@ def _has_default_acl(path: str) -> bool:
         return False  # a file system without attributes has no ACLs either
 
 
-def _publish(descriptor: int, temporary: str, path: str, root: str, only_new: bool) -> str:
-    give_name = _rename_to_free if only_new else os.rename
+def _publish(
+    descriptor: int, temporary: str, path: str, root: str, only_new: bool, *, is_provisional: bool = False
+) -> str:
+    give_name: Callable[[str, str], None] = _rename_to_free if only_new else os.rename
+    if not is_provisional:
+        give_name = functools.partial(_name_durably, give_name)
     try:
         try:
             # Without the sync a power cut could leave an empty file under the final name, after "persisted" was
@@ -708,13 +708,13 @@ def _publish(descriptor: int, temporary: str, path: str, root: str, only_new: bo
         finally:
             os.close(descriptor)
         try:
-            _name_durably(give_name, temporary, path)
+            give_name(temporary, path)
         except FileNotFoundError:
             parent = os.path.dirname(path)
             if os.path.dirname(temporary) == parent:
                 raise
             _make_directory(parent, DEFAULT_DIRECTORY, root)
-            _name_durably(give_name, temporary, path)
+            give_name(temporary, path)
     except (OSError, AlluxioError):
         _unlink_if_there(temporary)
         raise
@@ -800,11 +800,11 @@ def _make_directory(path: str, options: MkdirOptions, root: str) -> bool:
             break
     for directory in reversed(missing):
         try:
-            os.mkdir(directory, options.mode & _MODE_BITS)
+            os.mkdir(directory, options.mode & owners.MODE_BITS)
         except FileExistsError:
             continue  # created by another process meanwhile
-        _set_new_mode(directory, options.mode)
-        _try_owner(directory, options.owner, group_to_set(directory, options.owner, options.group))
+        owners.set_new_mode(directory, options.mode)
+        owners.try_owner(directory, options.owner, group_to_set(directory, options.owner, options.group))
     return bool(missing)
 
 
@@ -817,19 +817,10 @@ def _rename_file(source: str, target: str) -> None:
         raise AlreadyExists(f"Cannot rename {source} to {target}: the target is a pipe, a socket or a device.")
     found = os.stat(source)  # so that an error has the source, not the target
     if is_temporary(source):
-        _take_group(source, found, os.path.dirname(target))
+        owners.take_group(source, found, os.path.dirname(target))
     _move(source, target, move_file)
     if is_temporary(source):
         _sync_name(target)
-
-
-def _take_group(path: str, found: os.stat_result, folder: str) -> None:
-    """Set the group that a new file would have inherited if it had been created in its folder."""
-    with contextlib.suppress(OSError):
-        given = group_id_given(folder)
-        is_chosen = found.st_gid != os.getegid() and not is_first_group(found.st_uid, found.st_gid)
-        if given not in (None, found.st_gid) and not is_chosen:
-            os.chown(path, -1, given)
 
 
 def _rename_directory(source: str, target: str) -> None:
@@ -847,46 +838,3 @@ def _move(source: str, target: str, copy: Callable[[str, str, str], None]) -> No
         if error.errno != errno.EXDEV:
             raise
         copy(source, temporary_name(target), target)
-
-
-def _given_group(path: str) -> str:
-    given = group_id_given(os.path.dirname(path))
-    return "" if given is None else _group_name(given, int(time.monotonic() // _NAME_CACHE_SECONDS))
-
-
-def _set_new_mode(directory: str, mode: int) -> None:
-    """Set the permissions of a new directory, unless they are already right and the change would reset its group.
-
-    The system clears the set-group-id bit when the mode is changed by a process that is not in the group.
-    """
-    found = os.stat(directory)
-    if found.st_mode & _MODE_BITS != mode & _MODE_BITS and (not found.st_mode & stat.S_ISGID or may_keep_bit(found)):
-        _set_mode(directory, mode)
-
-
-def _set_mode(path: str, mode: int) -> None:
-    """Set the permissions; a directory keeps its set-group-id and sticky bits."""
-    found = os.stat(path)
-    kept = found.st_mode & (stat.S_ISGID | stat.S_ISVTX) if stat.S_ISDIR(found.st_mode) else 0
-    os.chmod(path, mode & _MODE_BITS | kept)
-
-
-def _set_owner(path: str, owner: str, group: str) -> None:
-    try:
-        uid = pwd.getpwnam(owner).pw_uid if owner else -1
-        gid = grp.getgrnam(group).gr_gid if group else -1
-    except KeyError as error:
-        raise UfsError(
-            f"Cannot set owner {owner!r} and group {group!r} of {path}: {socket.gethostname()} does not know {error}."
-        ) from error
-    os.chown(path, uid, gid)
-
-
-def _try_owner(path: str, owner: str, group: str) -> None:
-    """Set the owner of a new path if possible; usually only root can."""
-    if not owner and not group:
-        return
-    try:
-        _set_owner(path, owner, group)
-    except (OSError, UfsError) as error:
-        log.debug("kept the owner of %s: %s", path, error)

@@ -42,6 +42,8 @@ RETRY_PAUSES_S = (1.0, 2.0, 4.0, 8.0, 16.0)
 REFUSED_PAUSE_S = 30.0
 # A report costs the master two commits, however many files it has. So it waits this long for files that are queued.
 GATHER_S = 0.05
+# While a writer adds a few files between any two reports, their commits would take a good part of its time.
+STEADY_GATHER_S = 0.2
 # With fewer new files than this, the master has no backlog, and the next ones are fetched together.
 BACKLOG_FILES = 32
 _COPY_BYTES = 4 << 20
@@ -90,7 +92,7 @@ class Persister:
         """Report and fetch assignments until cancelled, and soon after a file is done."""
         failing = False
         while True:
-            pause_s, count = self._interval_s, 0
+            pause_s, count, has_reported = self._interval_s, 0, bool(self._done)
             try:
                 count = await self.exchange()
                 failing = False
@@ -106,12 +108,12 @@ class Persister:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self._something_is_done.wait()
-                await self._gather(has_backlog=count >= BACKLOG_FILES)
+                await self._gather(has_backlog=count >= BACKLOG_FILES, is_steady=has_reported and count > 1)
 
-    async def _gather(self, *, has_backlog: bool) -> None:
+    async def _gather(self, *, has_backlog: bool, is_steady: bool) -> None:
         """Let more files be written before the next report. Raises TimeoutError."""
         if not has_backlog:
-            await asyncio.sleep(GATHER_S)
+            await asyncio.sleep(STEADY_GATHER_S if is_steady else GATHER_S)
         elif self._busy:
             self._is_idle.clear()
             async with asyncio.timeout(GATHER_S):
@@ -186,7 +188,9 @@ class Persister:
 
     async def _write(self, order: PersistOrder, info: Any) -> str:
         path, mount = order.temp_ufs_path, await self._mounts.get(info.mountId)
-        options = CreateOptions(info.owner, info.group, info.mode & 0o777, length_bytes=info.length)
+        options = CreateOptions(
+            info.owner, info.group, info.mode & 0o777, length_bytes=info.length, is_provisional=True
+        )
         async with aclosing(self._content(order, info, mount)) as parts:
             if info.length <= _COPY_BYTES:
                 status = await mount.ufs.write(path, b"".join([part async for part in parts]), options)

@@ -23,7 +23,7 @@ from msgspec import Struct
 from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist, Unavailable
 from pyalluxio.ufs.interface import DEFAULT_FILE, CreateOptions, UfsReader, UfsStatus, UfsWriter
 from pyalluxio.ufs.known_folder import FolderWatch
-from pyalluxio.ufs.local import LocalUfs, in_thread, local_path
+from pyalluxio.ufs.local import LocalUfs, in_thread, local_path, write_file
 from pyalluxio.ufs.nested_mounts import KnownMount, NestedMounts
 from pyalluxio.ufs.shared_folder import is_own_folder
 
@@ -56,16 +56,27 @@ class SharedFolder(LocalUfs):
         return await super().create(path, options)
 
     async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
-        await self._require_writable(path)
+        await self._ask_if_due()
+        where = local_path(path)
+
+        def write_if_shared() -> UfsStatus | bool | None:
+            return self._is_shared(where) and write_file(where, data, options, self.root)
+
+        if not isinstance(status := await in_thread(write_if_shared), bool):
+            return status
+        await self._require_shared(path)
         return await super().write(path, data, options)
 
     async def _require_writable(self, path: str) -> None:
+        await self._ask_if_due()
+        if not await in_thread(self._is_shared, local_path(path)):
+            await self._require_shared(path)
+
+    async def _ask_if_due(self) -> None:
         if time.monotonic() - self._asked_at > ASK_AGAIN_S:
             # Another file system may have been mounted inside since, only on the other hosts.
             with contextlib.suppress(AlluxioError):
                 await self._ask()
-        if not await in_thread(self._is_shared, local_path(path)):
-            await self._require_shared(path)
 
     def _is_shared(self, path: str) -> bool:
         """Make the checks of `_require_shared` in one step on a thread; False: some need a closer look."""

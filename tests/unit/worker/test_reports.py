@@ -26,6 +26,7 @@ from pyalluxio.worker.metrics import BYTES_READ_REMOTE, BYTES_WRITTEN_PER_UFS, W
 from pyalluxio.worker.persist import TASKS_MAX, Persister
 from pyalluxio.worker.pins import PinList
 from pyalluxio.worker.reporting import REREGISTER_WAIT_S, Reporting
+from pyalluxio.worker.shared_folder import SharedFolder
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.tier_config import TierDirectory
@@ -396,7 +397,7 @@ async def test_a_storage_is_given_the_length_of_a_file(tmp_path: Path, monkeypat
         return await usual(storage, path, options)
 
     monkeypatch.setattr(LocalUfs, "create", create)
-    monkeypatch.setattr(LocalUfs, "write", Ufs.write)  # as in buckets
+    monkeypatch.setattr(SharedFolder, "write", Ufs.write)  # as in buckets
     async with persisting(tmp_path) as (master, blocks, persister, ufs):
         await put(blocks, A, b"first ")
         await put(blocks, B, b"second")

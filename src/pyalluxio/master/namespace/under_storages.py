@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from pyalluxio.conf import Configuration
@@ -28,7 +29,7 @@ from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import fingerprint
-from pyalluxio.ufs.call_times import UfsCallTimes, timed
+from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
 from pyalluxio.ufs.local import LocalUfs
 from pyalluxio.ufs.registry import open as open_ufs
@@ -124,6 +125,9 @@ class UnderStorages:
                 continue
             if not isinstance(step, (steps.ReadFingerprint, steps.ListAll, steps.LookAgain)):
                 await fence.confirm()
+            if isinstance(step, steps.PublishTogether):
+                results |= await self._publish_together(step)
+                continue
             try:
                 result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
             except NotMounted as error:
@@ -139,6 +143,20 @@ class UnderStorages:
             earlier = results.get(step.path)
             results[step.path] = result if earlier is None else _merged(earlier, result)
         return UfsResults(results)
+
+    async def _publish_together(self, step: steps.PublishTogether) -> dict[str, StepResult]:
+        ufs, began_s = self.of_mount(step.mount_id), time.perf_counter()
+        if not isinstance(ufs, LocalUfs):
+            return {}
+        times = self.call_times[step.mount_id]
+        files = [file for file in step.files if file.mount_id == step.mount_id]
+        statuses = await ufs.publish_all([(file.temp_ufs_path, file.ufs_path, _as_written(file)) for file in files])
+        results: dict[str, StepResult] = {}
+        for file, status in zip(files, statuses, strict=True):
+            if status is not None:
+                results[file.path] = StepResult(fingerprint=fingerprint_text(ufs, status))
+                times.add(OFFICIAL_NAMES["rename_file"], began_s)
+        return results
 
     async def _carry_out_one(self, step: UfsStep, fence: Fence, *, is_repeated: bool) -> StepResult:
         if isinstance(step, steps.ProbeMount):
@@ -419,12 +437,16 @@ async def _set_attributes(ufs: Ufs, step: steps.SetAttributes) -> StepResult:
     return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
 
 
+def _as_written(step: steps.PublishPersisted) -> CreateOptions:
+    return CreateOptions(step.owner, step.group, step.mode, length_bytes=step.length_bytes)
+
+
 async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
     published: UfsStatus | None = None
     try:
         if isinstance(ufs, LocalUfs):
-            wanted = CreateOptions(step.owner, step.group, step.mode, length_bytes=step.length_bytes)
-            if (status := await ufs.publish(step.temp_ufs_path, step.ufs_path, wanted)) is not None:
+            status = await ufs.publish(step.temp_ufs_path, step.ufs_path, _as_written(step))
+            if status is not None:
                 return StepResult(fingerprint=fingerprint_text(ufs, status))
         written = await ufs.status(step.temp_ufs_path)
         if written is not None:

@@ -163,6 +163,17 @@ class PublishPersisted(Struct, frozen=True):
     older_version: str = ""
 
 
+class PublishTogether(Struct, frozen=True):
+    """Publish those files of one local mount that need nothing but a rename; `path` is that of the first.
+
+    Only the published ones get a result, each at its own path.
+    """
+
+    path: str
+    mount_id: int
+    files: tuple[PublishPersisted, ...]
+
+
 class ProbeMount(Struct, frozen=True):
     """Probe a URI that is to be mounted with these options.
 
@@ -189,6 +200,7 @@ UfsStep = (
     | LookAgain
     | SetAttributes
     | PublishPersisted
+    | PublishTogether
     | ProbeMount
 )
 

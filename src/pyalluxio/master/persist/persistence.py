@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
 from typing import Any
@@ -26,6 +26,7 @@ from pyalluxio.master.ops import persist_done
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
+from pyalluxio.master.persist import publish_together
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
 from pyalluxio.master.state import inode_tree
@@ -326,10 +327,17 @@ class Persistence:
             async with room:
                 await self._publish(file_id)
 
-        results = await asyncio.gather(*(publish(file_id) for file_id in file_ids), return_exceptions=True)
-        for result in results:
-            if isinstance(result, BaseException):
-                raise result
+        async def publish_group(group: Mapping[int, str]) -> None:
+            async with room:
+                published = await publish_together.publish(self._master, group)
+            for file_id in published:
+                self._leave(file_id)
+                self._ended(file_id, group[file_id])
+            await _all(map(publish, group.keys() - published))
+
+        groups = publish_together.groups_of(self._master, file_ids)
+        singles = [file_id for file_id in file_ids if not any(file_id in group for group in groups)]
+        await _all([*map(publish_group, groups), *map(publish, singles)])
 
     def finish_publications(self) -> None:
         """Complete publications that an earlier leader began. To be called before clients are served.
@@ -480,6 +488,13 @@ class Persistence:
                 await ufs.delete_file(persist_path(mount.ufs_uri, own, file_id))
             except AlluxioError as error:
                 log.warning("Could not look for leftovers of file %d in %s: %s", file_id, mount.ufs_uri, error)
+
+
+async def _all(works: Iterable[Coroutine[Any, Any, None]]) -> None:
+    """Await all at the same time; the first error is raised after all have ended."""
+    for result in await asyncio.gather(*works, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
 
 
 def _plan_publishing(context: ReadContext, file_id: int) -> tuple[UfsStep, ...]:
