@@ -119,14 +119,16 @@ class GeneratedBucket:
 
 @contextmanager
 def generated_bucket(
-    folders: Sequence[Folder], bytes_per_s: int = 0, first_byte_s: float = 0
+    folders: Sequence[Folder], bytes_per_s: int = 0, first_byte_s: float = 0, listing_s: float = 0
 ) -> Iterator[GeneratedBucket]:
     """Run the service on a free port of 127.0.0.1.
 
     bytes_per_s  the speed of each connection; 0: unlimited
     first_byte_s  the wait before each reply about an object
+    listing_s  the wait before each page of a listing
     """
-    arguments = json.dumps([bytes_per_s, first_byte_s, [list(msgspec.structs.astuple(each)) for each in folders]])
+    rows = [list(msgspec.structs.astuple(each)) for each in folders]
+    arguments = json.dumps([bytes_per_s, first_byte_s, listing_s, rows])
     root = Path(__file__).resolve().parents[1]
     process = subprocess.Popen(
         [sys.executable, "-m", "tests.generated_bucket", arguments], cwd=root, stdout=subprocess.PIPE
@@ -143,8 +145,9 @@ def generated_bucket(
 class _Service:
     """The objects, sorted by key, and one thread for each connection."""
 
-    def __init__(self, folders: Sequence[Folder], bytes_per_s: int, first_byte_s: float) -> None:
+    def __init__(self, folders: Sequence[Folder], bytes_per_s: int, first_byte_s: float, listing_s: float) -> None:
         self._first_byte_s = first_byte_s
+        self._listing_s = listing_s
         sizes = [(key, folder.size_bytes) for folder in folders for key in folder.names()]
         sizes.sort()
         self._keys = [key for key, _ in sizes]
@@ -190,6 +193,7 @@ class _Service:
         elif not key and method == "HEAD":
             self._reply(client, 200, b"")
         elif not key:
+            self._never.wait(self._listing_s)
             self._reply(client, 200, self._listing(query))
         elif key not in self._sizes:
             self._refuse(client, 404, "NoSuchKey", method)
@@ -317,8 +321,8 @@ def _tag(key: str) -> str:
 
 
 def main() -> None:
-    bytes_per_s, first_byte_s, folders = json.loads(sys.argv[1])
-    service = _Service([Folder(*each) for each in folders], bytes_per_s, first_byte_s)
+    bytes_per_s, first_byte_s, listing_s, folders = json.loads(sys.argv[1])
+    service = _Service([Folder(*each) for each in folders], bytes_per_s, first_byte_s, listing_s)
     with socket.create_server(("127.0.0.1", 0), backlog=256) as listener:
         print(listener.getsockname()[1], flush=True)
         while True:

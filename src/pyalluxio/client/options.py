@@ -24,6 +24,8 @@ WRITE_TYPES = ("MUST_CACHE", "TRY_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THR
 READ_TYPES = ("NO_CACHE", "CACHE", "CACHE_PROMOTE")
 LOAD_TYPES = ("NEVER", "ONCE", "ALWAYS")
 TTL_ACTIONS = ("DELETE", "FREE", "DELETE_ALLUXIO")  # by their numbers on the wire
+# The client reads one message of a listing while the master makes the next.
+LISTED_AT_ONCE = 1000
 _HALVES = struct.Struct("qq")
 
 
@@ -358,6 +360,7 @@ def list_status(
         loadMetadataOnly=load_metadata_only,
         recursive=recursive,
         commonOptions=common(defaults, sync_interval_ms=sync_interval_ms),
+        messageLength=LISTED_AT_ONCE,
     )
     if exclude_mount_info:
         options.excludeMountInfo = True

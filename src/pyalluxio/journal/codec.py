@@ -10,9 +10,8 @@ Rule 3: batches inside batches are read, but never written.
 
 Protobuf does the parsing; for each class, one compiled function then reads the fields from its message in a straight
 line: 11 us of CPU time for a file's entry instead of 18, including parsing. Encoding uses another such function,
-without protobuf. Building a message in order to serialize it took twice as long for a file's entry (16 us of CPU time
-instead of 8) and even longer for small ones (3.8 us instead of 0.8 for a new block). These run for every write of the
-cluster, decoding on each standby. A test compares the bytes with protobuf's.
+without protobuf: building a message in order to serialize it takes several times as long. These run for every write of
+the cluster, decoding on each standby. A test compares the bytes with protobuf's.
 """
 
 from __future__ import annotations
@@ -39,6 +38,10 @@ _SEQUENCE_TAG = b"\x08"  # field 1, varint
 _BATCH_TAG = b"\xba\x02"  # field 39, length-delimited
 _OPERATION_TAG = b"\xa2\x03"  # field 52, length-delimited
 _NOT_PAYLOADS = {"sequence_number", "operationId", "journal_entries"}
+# The bytes of a field's recent values are kept, except for these, which rarely repeat, and for other texts than these.
+_UNIQUE = {"id", "block_id"}
+_RECURRING_TEXTS = {"persistence_state"}
+_RECENT_VALUES_MAX = 256
 
 
 def encode_batch(entries: Iterable[e.Entry], first_sequence_number: int) -> bytes:
@@ -46,8 +49,7 @@ def encode_batch(entries: Iterable[e.Entry], first_sequence_number: int) -> byte
     parts: list[bytes] = []
     sequence_number = first_sequence_number
     for entry in entries:
-        inner = encode(entry, sequence_number)
-        parts += (_BATCH_TAG, _varint(len(inner)), inner)
+        parts += (_BATCH_TAG, _sized(encode(entry, sequence_number)))
         sequence_number += 1
     return b"".join(parts)
 
@@ -63,9 +65,8 @@ def encode(entry: e.Entry, sequence_number: int | None = None) -> bytes:
     head = b"" if sequence_number is None else _SEQUENCE_TAG + _varint(sequence_number)
     operation_id = getattr(entry, "operation_id", None)
     if operation_id is None:
-        return b"".join((head, frame, _varint(len(payload)), payload))
-    body = _operation_bytes(operation_id)
-    return b"".join((head, frame, _varint(len(payload)), payload, _OPERATION_TAG, _varint(len(body)), body))
+        return head + frame + _sized(payload)
+    return b"".join((head, frame, _sized(payload), _OPERATION_TAG, _sized(_operation_bytes(operation_id))))
 
 
 def decode_batch(data: bytes) -> list[tuple[int, e.Entry | e.PrimacyMarker]]:
@@ -259,39 +260,60 @@ def _payload_codec(field: Any) -> _PayloadCodec | None:
     return None if cls is None else _PayloadCodec(cls, field)
 
 
+class _FieldBytes(dict[Any, bytes]):
+    """The bytes of one field, with its tag, by recent values; None has none. Most values repeat from entry to entry."""
+
+    __slots__ = ("_tag", "_write")
+
+    def __init__(self, tag: bytes, write: Callable[[Any], bytes]) -> None:
+        super().__init__()
+        self._tag = tag
+        self._write = write
+
+    def __missing__(self, value: Any) -> bytes:
+        if len(self) >= _RECENT_VALUES_MAX:
+            self.clear()
+        data = self[value] = b"" if value is None else self._tag + self._write(value)
+        return data
+
+
 def _compiled_encoder(attributes: dict[str, Any]) -> Callable[[Any], bytes]:
     """Return a function that writes an entry's fields in the order of their numbers; None and () are left out.
 
     For example:          def encode(entry):
-                              parts = []
-                              value = entry.id
-                              if value is not None:
-                                  parts += (b"\x08", varint(value))
-                              …
-                              return b"".join(parts)
+                              return b"".join((
+                                  b"" if (value := entry.id) is None else b"\\x08" + write_id(value),
+                                  recent_parent_id[entry.parent_id],
+                                  …
+                              ))
     """
-    lines = ["def encode(entry):", "    parts = []"]
-    known: dict[str, Any] = {"varint": _varint, "sized": _sized}
+    parts: list[str] = []
+    known: dict[str, Any] = {"sized": _sized}
     for attribute, field in sorted(attributes.items(), key=lambda item: item[1].number):
-        lines += [f"    value = entry.{attribute}", f"    if value{'' if field.is_repeated else ' is not None'}:"]
-        one = "item" if field.is_repeated else "value"
-        is_map = field.message_type is not None and field.message_type.GetOptions().map_entry
-        if is_map:
-            pieces = _with_length(_map_item(field))
-        elif field.message_type is not None:
-            writer = f"write_{attribute}"
-            known[writer], _ = _COMPOUND[field.message_type.full_name]
-            pieces = _with_length(f"{writer}({one})")
-        elif field.type == field.TYPE_STRING:
-            pieces = _with_length(f"{one}.encode()")
-        else:
-            pieces = f"varint({one})"
+        tag = _tag(field)
+        if field.message_type is not None and field.message_type.GetOptions().map_entry:
+            items = f"[{tag!r} + sized({_map_item(field)}) for item in value.items()]"
+            parts.append(f'b"".join({items}) if (value := entry.{attribute}) else b""')
+            continue
+        write = known[f"write_{attribute}"] = _writer(field)
         if field.is_repeated:
-            lines.append(f"        for item in {'value.items()' if is_map else 'value'}:")
-        lines.append(f"{'            ' if field.is_repeated else '        '}parts += ({_tag(field)!r}, {pieces})")
-    lines.append('    return b"".join(parts)')
-    exec("\n".join(lines), known)
+            items = f"[{tag!r} + write_{attribute}(item) for item in value]"
+            parts.append(f'b"".join({items}) if (value := entry.{attribute}) else b""')
+        elif attribute in _UNIQUE or (field.type == field.TYPE_STRING and attribute not in _RECURRING_TEXTS):
+            parts.append(f'b"" if (value := entry.{attribute}) is None else {tag!r} + write_{attribute}(value)')
+        else:
+            known[f"recent_{attribute}"] = _FieldBytes(tag, write)
+            parts.append(f"recent_{attribute}[entry.{attribute}]")
+    exec(f'def encode(entry):\n    return b"".join([{", ".join(parts)}])', known)
     return known["encode"]  # type: ignore[no-any-return]
+
+
+def _writer(field: Any) -> Callable[[Any], bytes]:
+    """Return the function that encodes one value of a field, without its tag."""
+    if field.message_type is not None:
+        write, _ = _COMPOUND[field.message_type.full_name]
+        return lambda value: _sized(write(value))
+    return _text_bytes if field.type == field.TYPE_STRING else _varint
 
 
 def _compiled_decoder(cls: type[Struct], attributes: dict[str, Any]) -> Callable[[Message], Any]:
@@ -328,11 +350,6 @@ def _compiled_decoder(cls: type[Struct], attributes: dict[str, Any]) -> Callable
     return known["decode"]  # type: ignore[no-any-return]
 
 
-def _with_length(expression: str) -> str:
-    """Return the expressions for the length of some bytes, and for the bytes."""
-    return f"varint(len(data := {expression})), data"
-
-
 def _map_item(field: Any) -> str:
     """Return the expression for one pair of a map: a message of key (1) and value (2), texts or bytes."""
     value = field.message_type.fields_by_name["value"]
@@ -357,20 +374,24 @@ def _reader(field: Any) -> Callable[[Any], Any] | None:
 
 
 def _operation_bytes(operation_id: e.OperationId) -> bytes:
-    """Random numbers would only push others out of the cache of `_varint`."""
     most, least = operation_id
-    return b"".join((b"\x08", _uncached_varint(most), b"\x10", _uncached_varint(least)))
+    return b"".join((b"\x08", _varint(most), b"\x10", _varint(least)))
 
 
 def _sized(data: bytes) -> bytes:
-    return _varint(len(data)) + data
+    length = len(data)
+    return (_LAST[length] if length < 1 << 14 else _varint(length)) + data
 
 
-def _uncached_varint(value: int) -> bytes:
+def _text_bytes(text: str) -> bytes:
+    length = len(data := text.encode())
+    return (_LAST[length] if length < 1 << 14 else _varint(length)) + data
+
+
+def _varint(value: int) -> bytes:
     """Return protobuf's encoding of an int64, composed of pieces of 14 bits; a negative number takes ten bytes.
 
     It runs for every field of every write, in half the time of `wire.frames.varint`; creating its tables takes 2 ms.
-    Most values repeat from entry to entry: flags, lengths, the time, the parent.
     """
     if 0 <= value < 1 << 14:
         return _LAST[value]
@@ -387,8 +408,6 @@ def _uncached_varint(value: int) -> bytes:
         return low + _LAST[value >> 42]
     return low + _MORE[value >> 42 & 16383] + _LAST[value >> 56]
 
-
-_varint = lru_cache(maxsize=1024)(_uncached_varint)
 
 # Pieces of 14 bits: those followed by others, and last ones, where leading zeros are left out.
 _ENDS = [bytes((value,)) for value in range(128)]

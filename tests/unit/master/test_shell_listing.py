@@ -109,6 +109,14 @@ async def test_files_in_a_message_are_those_of_the_property(length: str, expecte
         assert sizes == expected
 
 
+@pytest.mark.parametrize(("wanted", "expected"), [(2, [2, 2, 1]), (4, [3, 2])])
+async def test_a_client_may_ask_for_shorter_messages_only(wanted: int, expected: list[int]) -> None:
+    async with Disk(**{LENGTH: "3"}).master() as cluster:
+        await fill(cluster, 5)
+        pages = [data async for data in cluster.pages("/d", load=NEVER, messageLength=wanted)]
+        assert [len(messages.ListStatusPResponse.FromString(data).fileInfos) for data in pages] == expected
+
+
 async def partial(cluster: Harness, path: str, **options: Any) -> Any:
     recursive = options.pop("recursive", False)
     request = messages.ListStatusPartialPRequest(

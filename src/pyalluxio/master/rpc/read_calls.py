@@ -155,7 +155,8 @@ class ReadCalls:
                     raise FileDoesNotExist.at(wanted.path)
             return
         cursor: list_status.Cursor | None = None
-        message = ListingMessage(self._master.settings.listing_infos)
+        count_max = self._master.settings.listing_infos
+        message = ListingMessage(min(count_max, request.options.messageLength or count_max))
         make: MakeInfo = self._infos.make
         while True:
             with self._master.view(call.user, make) as context:

@@ -509,7 +509,7 @@ class ListStatusPResponse(_message.Message):
     def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., unanswered: _Optional[str] = ...) -> None: ...
 
 class ListStatusPOptions(_message.Message):
-    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo")
+    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength")
     LOADDIRECTCHILDREN_FIELD_NUMBER: _ClassVar[int]
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -517,6 +517,7 @@ class ListStatusPOptions(_message.Message):
     LOADMETADATAONLY_FIELD_NUMBER: _ClassVar[int]
     DISABLEAREDESCENDANTSLOADEDCHECK_FIELD_NUMBER: _ClassVar[int]
     EXCLUDEMOUNTINFO_FIELD_NUMBER: _ClassVar[int]
+    MESSAGELENGTH_FIELD_NUMBER: _ClassVar[int]
     loadDirectChildren: bool
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
@@ -524,7 +525,8 @@ class ListStatusPOptions(_message.Message):
     loadMetadataOnly: bool
     disableAreDescendantsLoadedCheck: bool
     excludeMountInfo: bool
-    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ...) -> None: ...
+    messageLength: int
+    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ...) -> None: ...
 
 class ListStatusPRequest(_message.Message):
     __slots__ = ("path", "options")
