@@ -171,7 +171,7 @@ def fit_to_state(journal: OpenedJournal, applied: LogPosition) -> None:
         # Also for one of several members: its log would be replaced by a leader's, and it is the only copy.
         official_snapshot.require_none(journal.folder.current, store.first_index)
     text, advice = _misfit(store, applied_index, journal.folder)
-    if len(journal.configuration.voters) <= 1:
+    if len(journal.configuration.voters) == 1:  # a newcomer that knows no member yet can recover, too
         raise errors.JournalCorrupt(f"{text}. {advice} {LAST_RESORT}")
     journal.hard_state = _begin_recovery(meta, journal.hard_state, text)
     store.restore(applied)
