@@ -2,9 +2,9 @@
 
     python bench/small_calls.py [--calls 500] [--files 10000] [--large-mb 4096] [-D NAME=VALUE]
 
-The yardstick appends 200 bytes to three files in three processes, over plain sockets, and waits for its own disk and
-one other. Medians; run it on an otherwise idle machine. The worker's tier is in memory. `-D` sets a property of the
-masters. A client without short circuit stands for one on another host.
+The yardstick writes 200 bytes into reserved space of three files in three processes, over plain sockets, and waits for
+its own disk and one other. Medians; run it on an otherwise idle machine. The worker's tier is in memory. `-D` sets a
+property of the masters. A client without short circuit stands for one on another host.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from collections.abc import Callable
 from contextlib import redirect_stdout, suppress
 from io import StringIO
 from pathlib import Path
+from typing import BinaryIO
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
@@ -43,8 +44,15 @@ def median_ms(call: Callable[[int], object], count: int) -> float:
     return 1000 * statistics.median(times)
 
 
+def reserved(log: Path) -> BinaryIO:
+    """Open a new file that need not grow while it is written: a sync then has no size to record."""
+    file = log.open("wb", buffering=0)
+    os.posix_fallocate(file.fileno(), 0, 64 << 20)
+    return file
+
+
 def follow(address: tuple[str, int], log: Path) -> None:
-    with socket.create_connection(address) as leader, log.open("ab", buffering=0) as file, suppress(ConnectionError):
+    with socket.create_connection(address) as leader, reserved(log) as file, suppress(ConnectionError):
         leader.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while data := leader.recv(len(RECORD), socket.MSG_WAITALL):
             file.write(data)
@@ -53,7 +61,7 @@ def follow(address: tuple[str, int], log: Path) -> None:
 
 
 def yardstick_ms(folder: Path, count: int) -> float:
-    with socket.create_server(("127.0.0.1", 0)) as port, (folder / "log").open("ab", buffering=0) as file:
+    with socket.create_server(("127.0.0.1", 0)) as port, reserved(folder / "log") as file:
         followers = [multiprocessing.Process(target=follow, args=(port.getsockname(), folder / name)) for name in "ab"]
         for follower in followers:
             follower.start()
