@@ -110,7 +110,10 @@ def authority(text: str) -> str:
 
 def problem_of_name(name: str) -> str:
     """Return why nothing here can have a name or path, as `parse` reads it as another one; empty if it can."""
-    return next((problem for character, problem in _NOT_IN_NAMES.items() if character in name), "")
+    for character, problem in _NOT_IN_NAMES.items():
+        if character in name:
+            return problem
+    return ""
 
 
 def problem_of_new_name(name: str) -> str:

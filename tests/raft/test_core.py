@@ -27,7 +27,7 @@ from pyalluxio.raft.messages import (
     Restore,
     Role,
 )
-from tests.raft.cluster import OPTIONS
+from tests.raft.cluster import OPTIONS, Cluster
 from tests.raft.memory_storage import MemoryStorage
 
 ME, LEADER, OTHER = PeerId("me"), PeerId("leader"), PeerId("other")
@@ -236,3 +236,18 @@ def test_the_only_voter_follows_no_one() -> None:
     assert reply.result is AppendResult.NOT_LEADER
     assert alone.core.role is Role.LEADER
     assert alone.core.term == 1
+
+
+def test_the_commit_index_is_recorded_once_in_a_tick() -> None:
+    """With each proposal, it would double the records that three members write for a single caller."""
+    cluster, leader = Cluster(3), PeerId("1")
+    cluster.tick(cluster.members, OPTIONS.promise_ticks + 1)
+    cluster.campaign(leader)
+    cluster.settle()
+    for _ in range(2):
+        for _ in range(3):
+            cluster.propose(leader, b"x")
+            cluster.settle()
+        cluster.tick([leader])
+    kinds = [entry.kind.name[0] for entry in cluster.agreed]
+    assert "".join(kinds) == "CDMDDMDDD"

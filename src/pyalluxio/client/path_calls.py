@@ -9,12 +9,13 @@ import os
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
+    Awaitable,
     Callable,
     Collection,
     Mapping,
     Sequence,
 )
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.client import acl as acl_text
@@ -51,6 +52,20 @@ StrPath = str | os.PathLike[str]
 
 PERSIST_POLL_S = 0.2
 PERSIST_REPORT_AFTER_S = 5.0
+
+
+class _NamingFiles(NamedTuple):
+    """A context for most calls; `asynccontextmanager` would take a twentieth of their time."""
+
+    leads_through_file: Callable[[str], Awaitable[bool]]
+    path: str
+
+    async def __aenter__(self) -> None:
+        return None
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
+        if kind is InvalidArgument and await self.leads_through_file(self.path):
+            raise NotDirectory(str(error)) from None
 
 
 @end_at_caller
@@ -113,15 +128,9 @@ class PathCalls:
         paths.require_name(os.fspath(named))
         return self._path(named)
 
-    @contextlib.asynccontextmanager
-    async def _naming_files_on_the_way(self, path: str) -> AsyncIterator[None]:
+    def _naming_files_on_the_way(self, path: str) -> _NamingFiles:
         """Let a call fail with NotDirectory if that is why: a part of the path is a file."""
-        try:
-            yield
-        except InvalidArgument as error:
-            if type(error) is InvalidArgument and await self._leads_through_file(path):
-                raise NotDirectory(str(error)) from None
-            raise
+        return _NamingFiles(self._leads_through_file, path)
 
     async def _leads_through_file(self, path: str) -> bool:
         while (path := paths.parent(path)) != paths.ROOT:

@@ -64,6 +64,7 @@ class Leadership:
         self.reads = Reads()
         self._call_id = 0
         self._metadata_due = NO_INDEX
+        self._metadata_at = -1  # the tick of the latest metadata entry: one in each is enough
         self._since = self._heartbeat_at = state.now
         self._yield_at = state.now
         self._finished_index = NO_INDEX
@@ -140,10 +141,10 @@ class Leadership:
         term = self._state.term
         entries = []
         index = self._log.last_index
-        if self._metadata_due != NO_INDEX:
+        if self._metadata_due != NO_INDEX and self._metadata_at != self._state.now:
             index = Index(index + 1)
             entries.append(Entry(term, index, EntryKind.METADATA, commit_index=self._metadata_due))
-            self._metadata_due = NO_INDEX
+            self._metadata_due, self._metadata_at = NO_INDEX, self._state.now
         first = LogPosition(term, Index(index + 1))
         for content, client_id, call_id in data:
             index = Index(index + 1)
@@ -164,7 +165,7 @@ class Leadership:
         self._send_entries_to_all()
 
     def advance_commit(self) -> None:
-        match = self._counted({peer: each.match_index for peer, each in self.progress.items()})
+        match = {peer: each.match_index for peer, each in self.progress.items() if not each.recovery}
         match[self._state.id] = self._log.stable_index
         index = committed_index(self._state.configurations.newest, match)
         # Entries of older terms are only committed by a later one of the own term (figure 8 of the Raft paper).

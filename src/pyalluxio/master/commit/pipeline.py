@@ -251,7 +251,7 @@ class Pipeline:
 
     def _schedule(self) -> None:
         """Run a batch in the loop's next step, so that calls that arrived together share it."""
-        if self._batch is None and not self._pump_is_due and self._is_ready:
+        if self._queue and self._batch is None and not self._pump_is_due and self._is_ready:
             self._pump_is_due = True
             asyncio.get_running_loop().call_soon(self._pump)
 
@@ -288,8 +288,7 @@ class Pipeline:
         if not batch.entries:
             tx.abort()
             assert not batch.replies
-            if self._queue:
-                self._schedule()
+            self._schedule()
             return
         self._propose(batch)
 

@@ -155,7 +155,12 @@ def acl_entries(messages: Iterable[Any]) -> list[AclEntry]:
 
 def mode_of(message: Any) -> int:
     """Return the nine bits of a `PMode`; missing bits count as none."""
-    return (bits_of(message.ownerBits) << 6) | (bits_of(message.groupBits) << 3) | bits_of(message.otherBits)
+    return _mode_of_bits(message.ownerBits, message.groupBits, message.otherBits)
+
+
+@lru_cache(maxsize=512)
+def _mode_of_bits(owner: int, group: int, other: int) -> int:
+    return bits_of(owner) << 6 | bits_of(group) << 3 | bits_of(other)
 
 
 def bits_of(wire: int) -> int:

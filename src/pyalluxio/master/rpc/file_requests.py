@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any
 
 from pyalluxio import path as paths
@@ -20,6 +21,9 @@ from pyalluxio.master.rpc.file_messages import mode_of, operation_id_of
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.wire.fields import dict_of
 
+# A call of an enum runs two Python functions, and most requests have several.
+_write_type, _ttl_action, _propagation = cache(WriteType), cache(TtlAction), cache(XAttrPropagation)
+
 
 def metadata_wanted(common: Any) -> Wanted:
     """Return how a call uses the under storage, from its common options.
@@ -29,7 +33,7 @@ def metadata_wanted(common: Any) -> Wanted:
     return Wanted(
         common.syncIntervalMs if common.HasField("syncIntervalMs") else None,
         common.ttl if common.HasField("ttl") else NO_TTL,
-        TtlAction(common.ttlAction) if common.HasField("ttlAction") else TtlAction.FREE,
+        _ttl_action(common.ttlAction) if common.HasField("ttlAction") else TtlAction.FREE,
     )
 
 
@@ -50,11 +54,11 @@ def create_file_request(message: Any) -> CreateFileRequest:
         path=paths.parse(message.path),
         recursive=options.recursive,
         mode=mode_of(options.mode),
-        write_type=WriteType(options.writeType),
+        write_type=_write_type(options.writeType),
         ttl_ms=common.ttl,
-        ttl_action=TtlAction(common.ttlAction),
+        ttl_action=_ttl_action(common.ttlAction),
         xattr=xattr_of(options),
-        xattr_propagation=XAttrPropagation(options.xattrPropStrat),
+        xattr_propagation=_propagation(options.xattrPropStrat),
         checks_s3_bucket=options.checkS3BucketPath,
         operation_id=operation_id_of(common),
         block_size_bytes=options.blockSizeBytes,
@@ -72,11 +76,11 @@ def create_directory_request(message: Any) -> CreateDirectoryRequest:
         path=paths.parse(message.path),
         recursive=options.recursive,
         mode=mode_of(options.mode),
-        write_type=WriteType(options.writeType),
+        write_type=_write_type(options.writeType),
         ttl_ms=common.ttl,
-        ttl_action=TtlAction(common.ttlAction),
+        ttl_action=_ttl_action(common.ttlAction),
         xattr=xattr_of(options),
-        xattr_propagation=XAttrPropagation(options.xattrPropStrat),
+        xattr_propagation=_propagation(options.xattrPropStrat),
         checks_s3_bucket=options.checkS3BucketPath,
         operation_id=operation_id_of(common),
         allow_exists=options.allowExists,
@@ -125,7 +129,7 @@ def rename_request(message: Any) -> RenameRequest:
             replaces_file=not options.completeFile,
             completes_file=options.completeFile,
             ttl_ms=common.ttl,
-            ttl_action=TtlAction(common.ttlAction),
+            ttl_action=_ttl_action(common.ttlAction),
         )
     return RenameRequest(
         path=paths.parse(message.path),
