@@ -72,6 +72,21 @@ async def _write(place: Place, pause: int = 0, overwrite: bool = True) -> None:
     await place.change(what, effect, work, absent=model.nothing)
 
 
+async def write_small(place: Place) -> None:
+    """Write a file of one block from bytes at hand: unless it is written through, one commit creates it."""
+    path, fs, write_type = place.rng.choice(place.files), place.client(), place.rng.choice(WRITE_TYPES)
+    version, overwrite = place.new_version(path, write_type), place.rng.random() < 0.7
+    data = content(version, place.versions[version].length)
+
+    async def work() -> None:
+        options = {"recursive": True, "write_type": write_type, "block_size_bytes": LENGTH_MAX + 1}
+        await fs.write_bytes(path, data, overwrite=overwrite, **options)
+
+    what = f"{'write' if overwrite else 'create'} small {path} {write_type} version {version} ({len(data)} bytes)"
+    effect = model.put(path, version) if overwrite else model.create(path, version)
+    await place.change(what, effect, work, absent=model.nothing)
+
+
 async def failing_write(place: Place) -> None:
     """A program raises an exception while it writes: what was at the path stays."""
     path, fs, write_type = place.rng.choice(place.files), place.client(), place.rng.choice(WRITE_TYPES)
@@ -216,7 +231,7 @@ def _is_stored(place: Place, version: int | None) -> bool:
 
 # Those that are there several times are chosen more often.
 QUICK: list[Operation] = [create, write, write, write, failing_write, read, read_parts, rename, rename, rename_folder]
-QUICK += [delete, delete_folder, free, persist, sync]
+QUICK += [delete, delete_folder, free, persist, sync, write_small, write_small, write_small]
 SLOW: list[Operation] = [slow_write, slow_write, slow_read]
 OUTSIDE: list[Operation] = [replace_outside, replace_outside, delete_folder_outside]
 
