@@ -82,9 +82,11 @@ def test_an_overwrite_replaces_a_file_that_has_appeared(fs: FileSystem, before: 
     assert fs.read_bytes("/replaced") == b"ours"
 
 
-def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt) -> None:
+@pytest.mark.parametrize("recursive", [False, True])
+def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt, recursive: bool) -> None:
+    """If it were a mount point and came back, the file would be persisted to another storage."""
     fs.create_directory("/gone")
     before("_complete", lambda: fs.delete("/gone"))
     with pytest.raises(NotFound, match="gone"):
-        fs.write_bytes("/gone/f", b"ours")
+        fs.write_bytes("/gone/f", b"ours", recursive=recursive)
     assert not fs.exists("/gone")

@@ -60,6 +60,7 @@ async def write_whole(
             if file.is_refused and wanted.pop("deferred", False):
                 # Nothing was created. Created at once, the file survives a fail-over, or gets the proper error.
                 log.info("Writing %s again: %s", file.status.path, error)
+                wanted["recursive"] = False  # its directory existed: creating that again would undo a delete or unmount
                 file = await fs.create_file(file.status.path, **wanted, avoid=avoid)
                 continue
             tries_left -= 1
