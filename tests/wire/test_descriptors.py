@@ -97,6 +97,7 @@ ADDITIONS = {
         "unfinishedFileIds": 10007,
     },
     "alluxio.grpc.file.FileSystemHeartbeatPOptions": {"failedFiles": 10001, "failures": 10002},
+    "alluxio.grpc.block.CommitBlockPRequest": {"needsFile": 10001},
     "alluxio.grpc.file.ListStatusPOptions": {"messageLength": 10001},
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001},
     "alluxio.grpc.file.UnmountPResponse": {"dropped": 10001},

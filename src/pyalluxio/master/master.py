@@ -53,7 +53,7 @@ from pyalluxio.master.restarting_task import restarted
 from pyalluxio.master.rpc.audit_log import AuditLog
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.master.rpc.leader_calls import LeaderCalls
-from pyalluxio.master.state.effects import DeleteGivenUp, Effect, FreeBlocks, MountRemoved, PersistFile
+from pyalluxio.master.state.effects import BlockRecorded, DeleteGivenUp, Effect, FreeBlocks, MountRemoved, PersistFile
 from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.channel import ChannelOptions
@@ -429,6 +429,9 @@ class Master:
             self.replication.changed(changed)
         for effect in effects:
             match effect:
+                case BlockRecorded():
+                    # On standbys, too: the loss of an unknown block would go unnoticed once they lead.
+                    self.block_master.registry.unknown.forget(effect.block_id)
                 case FreeBlocks():
                     self.block_master.registry.delete_blocks(effect.block_ids, self.clock.now_ms())
                 case PersistFile() if led:

@@ -177,9 +177,17 @@ class MasterLink(ReportCalls):
     # --- this worker ------------------------------------------------------------------------------------------------
 
     async def commit_block(
-        self, worker_id: int, block_id: int, length_bytes: int, tier_alias: str, medium: str, used_bytes: int
+        self,
+        worker_id: int,
+        block_id: int,
+        length_bytes: int,
+        tier_alias: str,
+        medium: str,
+        used_bytes: int,
+        *,
+        needs_file: bool = False,
     ) -> None:
-        """Commit a block at the master; `used_bytes` is for the whole tier."""
+        """Commit a block at the master; `used_bytes` is for the whole tier. `needs_file`: without one it is freed."""
         request = blocks_pb.CommitBlockPRequest(
             workerId=worker_id,
             usedBytesOnTier=used_bytes,
@@ -187,6 +195,7 @@ class MasterLink(ReportCalls):
             blockId=block_id,
             length=length_bytes,
             mediumType=medium,
+            needsFile=needs_file or None,
         )
         await self.call(method(BLOCKS, "CommitBlock"), request)
 

@@ -156,17 +156,17 @@ class Reporting:
         readers wait for the location (`ops/get_status.py`).
         """
         try:
-            await self._commit_at_leader(block)
+            await self._commit_at_leader(block, needs_file=True)
         finally:
             for reporter in self._answering_standbys():
                 reporter.report_soon()
 
-    async def _commit_at_leader(self, block: CommittedBlock) -> None:
+    async def _commit_at_leader(self, block: CommittedBlock, *, needs_file: bool = False) -> None:
         try:
             # A leader that has just begun asks to try again until this worker has registered. A worker that is stopping
             # has to do that here.
             async with asyncio.timeout(None if self._is_running else LAST_COMMIT_WAIT_S):
-                await self._commit(block)
+                await self._commit(block, needs_file)
         except DeadlineExceeded:
             raise
         except (NotFound, TimeoutError):
@@ -181,7 +181,7 @@ class Reporting:
                 raise Unavailable(
                     f"Block {block.block_id} is not committed: no master registers this worker again in {wait_s:g} s."
                 ) from None
-            await self._commit(block)
+            await self._commit(block, needs_file)
 
     async def _register_again(self) -> None:
         reporter = await self._leading_reporter()
@@ -191,12 +191,18 @@ class Reporting:
         else:  # the worker is stopping, and the last writers are ending
             await reporter.register()
 
-    async def _commit(self, block: CommittedBlock) -> None:
+    async def _commit(self, block: CommittedBlock, needs_file: bool) -> None:
         where = block.location
         used = self._blocks.store.used_bytes_on_tiers()[where.tier_alias]
         try:
             await self._link.commit_block(
-                self.worker_id, block.block_id, block.length_bytes, where.tier_alias, where.medium, used
+                self.worker_id,
+                block.block_id,
+                block.length_bytes,
+                where.tier_alias,
+                where.medium,
+                used,
+                needs_file=needs_file,
             )
         except FailedPrecondition:
             # The master knows this block with another length: this copy must not be read.

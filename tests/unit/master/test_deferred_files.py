@@ -7,11 +7,13 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AccessDenied, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.state.ids import CONTAINER_RESERVATION
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
+from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest, CommitBlockPRequest, NotifyWorkerIdPRequest
+from tests.unit.master.block_master_fakes import first_message, net_address, stream_of
 from tests.unit.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, MUST_CACHE, OWNER, Disk, Harness
-from tests.unit.master.test_create_whole_file import identified, prepared
+from tests.unit.master.test_create_whole_file import identified, pass_time, prepared
 from tests.waiting import until
 
 
@@ -34,6 +36,7 @@ class Writer:
 
     async def put(self, worker_id: int) -> Writer:
         request = CommitBlockPRequest(workerId=worker_id, blockId=self.created.onlyBlockId, length=5, tierAlias="MEM")
+        request.needsFile = True
         await self.cluster.blocks.commit_block(request, None)
         return self
 
@@ -116,6 +119,43 @@ async def test_a_dead_writer_does_not_keep_its_directory() -> None:
         with pytest.raises(FileDoesNotExist):
             await writer.complete()
         assert not await cluster.exists("/d")
+
+
+async def test_the_block_of_an_earlier_leaders_reservation_is_freed() -> None:
+    """In the journal it would count as known, and stay until the next check of integrity."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        worker_id = await prepared(cluster)
+        writer = await Writer(cluster).create()
+        cluster.journal.lose()
+        cluster.journal.lead()
+        await until(lambda: cluster.master.is_serving)
+        await writer.put(worker_id)
+        await pass_time(cluster, worker_id, 2 * PATIENCE_MS)
+        blocks, block_id = cluster.master.block_master, writer.created.onlyBlockId
+        assert (blocks.metadata.block_length(block_id), [*blocks.registry.keepers_of(block_id)]) == (None, [])
+
+
+async def test_a_standby_misses_a_block_that_it_heard_of_before_its_file() -> None:
+    """It took the block for an orphan, and as the next leader it showed no loss."""
+    disk, standby_disk = Disk(), Disk()
+    async with disk.master() as cluster:
+        worker_id = await prepared(cluster)
+        writer = await (await Writer(cluster).create()).put(worker_id)
+        await writer.complete()
+    block_id = writer.created.onlyBlockId
+    async with standby_disk.master(leads=False) as standby:
+        await standby.blocks.notify_worker_id(
+            NotifyWorkerIdPRequest(workerId=worker_id, workerNetAddress=net_address("w1")), None
+        )
+        stream = stream_of([first_message(worker_id, [block_id])])
+        assert [answer async for answer in standby.blocks.register_worker_stream(stream, None)]
+        standby_disk.log.extend(disk.log)
+        standby.journal.replay()
+        await until(lambda: standby.master.pipeline.applied_index == len(disk.log) - 1)
+        report = BlockHeartbeatPRequest(workerId=worker_id, removedBlockIds=[block_id])
+        await standby.blocks.block_heartbeat(report, None)
+        assert {*standby.master.block_master.registry.blocks.lost} == {block_id}
 
 
 async def test_no_leader_gives_a_reserved_id_to_another_file() -> None:

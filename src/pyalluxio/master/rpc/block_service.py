@@ -340,8 +340,12 @@ class BlockMasterWorkerService:
         registry = self._blocks.registry
         self._blocks.check_registered(request.workerId)  # first: the journal must not get blocks of unknown workers
         block_records.check_ids((request.blockId,))
-        is_reserved = self._blocks.metadata.is_reserved(request.blockId)
-        known = request.length if is_reserved else await self._record(request.blockId, request.length)
+        metadata = self._blocks.metadata
+        # An earlier leader may have reserved it; then its writer starts over with another block.
+        lacks_file = metadata.is_reserved(request.blockId) or (
+            request.needsFile and metadata.is_orphan(request.blockId)
+        )
+        known = request.length if lacks_file else await self._record(request.blockId, request.length)
         if known != request.length:
             registry.refuse_block(request.workerId, request.blockId)
             raise FailedPrecondition(
@@ -355,7 +359,7 @@ class BlockMasterWorkerService:
             request.usedBytesOnTier,
             self._blocks.clock.now_ms(),
         )
-        if is_reserved:  # its file may never be created
+        if lacks_file:  # it may never get one
             registry.unknown.watch((request.blockId,), self._blocks.clock.now_ms())
         return pb.CommitBlockPResponse()
 

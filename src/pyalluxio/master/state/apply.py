@@ -21,6 +21,7 @@ from pyalluxio.journal import entries as e
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features, indexes, intents, operation_ids
 from pyalluxio.master.state.effects import (
+    BlockRecorded,
     Effect,
     FreeBlocks,
     MountRemoved,
@@ -373,6 +374,7 @@ def _block_info(tx: Tx, entry: e.BlockInfoEntry, effects: list[Effect]) -> None:
     known = tx.get(BLOCKS, entry.block_id)
     if known is None or known == -1:
         tx.put(BLOCKS, entry.block_id, entry.length)
+        effects.append(BlockRecorded(entry.block_id))
 
 
 def _delete_block(tx: Tx, entry: e.DeleteBlockEntry, effects: list[Effect]) -> None:

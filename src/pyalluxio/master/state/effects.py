@@ -1,4 +1,4 @@
-"""Effects of a committed change outside the state; the shell carries them out, on the leader only.
+"""Effects of a committed change outside the state; the shell carries them out, most on the leader only.
 
 Effects are only an optimization: after a fail-over, the same work is found by scanning the tables.
 """
@@ -14,6 +14,12 @@ class FreeBlocks(Struct, frozen=True):
     """The blocks no longer belong to a file: workers drop their copies."""
 
     block_ids: tuple[int, ...]
+
+
+class BlockRecorded(Struct, frozen=True, gc=False):
+    """A block is known from now on; a worker may have reported it already."""
+
+    block_id: int
 
 
 class PersistFile(Struct, frozen=True):
@@ -48,4 +54,4 @@ class MountRemoved(Struct, frozen=True):
     mount: MountInfo
 
 
-Effect = FreeBlocks | PersistFile | DeleteGivenUp | PinChanged | PinsCleared | MountRemoved
+Effect = FreeBlocks | BlockRecorded | PersistFile | DeleteGivenUp | PinChanged | PinsCleared | MountRemoved

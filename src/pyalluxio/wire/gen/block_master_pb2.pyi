@@ -387,7 +387,7 @@ class CommitBlockPResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class CommitBlockPRequest(_message.Message):
-    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType")
+    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
     USEDBYTESONTIER_FIELD_NUMBER: _ClassVar[int]
     TIERALIAS_FIELD_NUMBER: _ClassVar[int]
@@ -395,6 +395,7 @@ class CommitBlockPRequest(_message.Message):
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
+    NEEDSFILE_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     usedBytesOnTier: int
     tierAlias: str
@@ -402,7 +403,8 @@ class CommitBlockPRequest(_message.Message):
     length: int
     options: CommitBlockPOptions
     mediumType: str
-    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ...) -> None: ...
+    needsFile: bool
+    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ..., needsFile: _Optional[bool] = ...) -> None: ...
 
 class CommitBlockPOptions(_message.Message):
     __slots__ = ()
