@@ -106,7 +106,8 @@ class Host:
             fate = 1.0 if sim.is_calm or end.is_silent else rng.random()
             if fate < FALLS_SILENT:
                 sim.checker.count("link half-open")
-                end.is_silent, end.other.is_silent = True, rng.random() < 0.5
+                end.is_silent = True
+                end.other.is_silent |= rng.random() < 0.5  # once bytes are lost, no later ones may arrive
             elif fate < BREAKS:
                 sim.checker.count("frame torn" if unsent else "link broken")
                 end.is_silent = rng.random() < 0.5  # the other end may not notice
