@@ -152,6 +152,36 @@ def test_a_failure_whose_file_is_gone_remains() -> None:
     assert (job.done_file_count, job.shown_failure_count, job.has_failed) == (9, 1, True)
 
 
+@pytest.mark.parametrize("has_new_leader", [False, True])
+@pytest.mark.parametrize("failed_count", [2, task_queue.FAILURES_LISTED_MAX + 2])
+def test_the_count_of_files_stands_still_while_failed_ones_are_tried_again(
+    failed_count: int, *, has_new_leader: bool
+) -> None:
+    """Users saw 100,000 processed files, then 99,995, then 100,000 again."""
+    count = 20 * failed_count
+    refused = frozenset(range(0, count, 20))
+    scheduler = Scheduler(LIMITS)
+    scheduler.set_workers([1])
+    job = job_with("a", count)
+    scheduler.add(job)
+    load_all(scheduler, refused=refused)
+    job.read_to_end()
+    assert job.begin_next_pass({1})
+    if has_new_leader:
+        old, job = job, LoadJob("b", "ann", None, verifies=False, now_ms=0)
+        job.resume(old.pass_number, old.settled.cursor, old.settled.counts, old.settled.take_failures())
+        scheduler.add(job)
+    seen = [(job.done_file_count, job.shown_failure_count)]
+    for number in sorted(refused):
+        path = f"/a/{number}"
+        job.found(FilePart(path, path, (Block(number, 10, 0, 1, path, path),)))
+        seen.append((job.done_file_count, job.shown_failure_count))
+    assert set(seen) == {seen[0]}
+    load_all(scheduler, refused=refused)
+    assert (job.done_file_count, job.shown_failure_count) == (count - failed_count, failed_count)
+    assert sum(seen[0]) == count
+
+
 def test_a_cache_that_is_too_small_is_reported() -> None:
     """Each pass evicts what the one before has loaded."""
     scheduler = Scheduler(LIMITS)

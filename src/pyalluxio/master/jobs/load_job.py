@@ -147,7 +147,7 @@ class LoadJob(Work[Block]):
         else:
             # Some may have been loaded since. Another pass will show that.
             self._earlier = {failure.path: failure for failure in known}
-            failed_file_count = 0
+            self._failed_before, failed_file_count = len(known), 0
         self.settled = Settled(cursor, (file_count, failed_file_count, *rest), len(known))
         self._failed_closed = failed_file_count
         path, block = cursor
@@ -163,8 +163,10 @@ class LoadJob(Work[Block]):
 
     @property
     def shown_failure_count(self) -> int:
-        """The files that failed, without those that may still be loaded in this pass."""
-        return (self.failed_file_count if self.problem else self.settled.counts[1]) + len(self._earlier)
+        """The files that failed. One that a later pass tries again counts until that pass is over."""
+        if self.problem:
+            return self.failed_file_count + len(self._earlier)
+        return self.settled.counts[1] if self.pass_number == 1 else self.counts.file_count - self.done_file_count
 
     # --- files -----------------------------------------------------------------------------------------------------
 
