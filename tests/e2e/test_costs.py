@@ -85,6 +85,11 @@ def test_masters_use_direct_links(served: Cluster) -> None:
     wait_until(lambda: metric(served, "alluxio_journal_direct_links") == 2, 90)
 
 
+def write_in_a_block(fs: FileSystem, number: int) -> None:
+    with fs.create_file(f"/u{number}") as file:
+        file.write(b"x")
+
+
 @pytest.mark.parametrize(
     ("call", "commits", "requests"),
     [
@@ -99,9 +104,10 @@ def test_masters_use_direct_links(served: Cluster) -> None:
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/t{n}", b"x", write_type="CACHE_THROUGH"),
             3,
-            "CreateFile gRPC:WriteBlock PutBlock CompleteFile",
+            "CreateFile PutBlock PutFile CompleteFile",
             id="write through",
         ),
+        pytest.param(write_in_a_block, 3, "CreateFile GetNewBlockIdForFile PutBlock CompleteFile", id="unknown length"),
         pytest.param(lambda fs, n: fs.read_bytes("/small"), 0, "GetStatus", id="read"),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),

@@ -110,7 +110,7 @@ ADDITIONS = {
         "mayBeDeferred": 10006,
     },
     "alluxio.grpc.file.CreateFilePResponse": {"knowsFileIds": 10001, "onlyBlockId": 10002, "isDeferred": 10003},
-    "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001},
+    "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001, "lengthBytes": 10002},
     "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001, "xattr": 10002, "nextRename": 10003},
     "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001},
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},

@@ -191,6 +191,19 @@ async def put_block(
         count(len(data))
 
 
+async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLimits) -> str | None:
+    """Write a whole file of the under storage by one call; return its content hash, if the storage has one.
+
+    Raises:   Unimplemented: the worker is an official or an older one.
+    """
+    request = small_block_pb2.PutFileRequest(command=command, data=data)
+    try:
+        reply = await channel.unary(method(SMALL_BLOCKS, "PutFile"), request, limits.close_timeout_s)
+    except AlluxioError as error:
+        raise _not_cancelled(error) from error
+    return str(reply.contentHash) or None
+
+
 def _not_cancelled(error: AlluxioError) -> AlluxioError:
     """Return Unavailable for a call that the worker cancelled, because it has stopped."""
     return Unavailable(str(error)) if error.status is Status.CANCELLED else error

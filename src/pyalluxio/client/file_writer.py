@@ -18,8 +18,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
 
 from pyalluxio.client import block_links
@@ -31,6 +31,7 @@ from pyalluxio.client.block_writer import (
     WriteLimits,
     block_command,
     put_block,
+    put_file,
     ufs_file_command,
 )
 from pyalluxio.client.context import Context
@@ -102,13 +103,19 @@ class _OnWorker:
         self._writer.cancel()
 
     async def _watched(self, work: Coroutine[Any, Any, None], timeout_s: float) -> None:
-        try:
-            with self._waiting(self.address, timeout_s):
-                await work
-        except AlluxioError as error:
-            if error.status in _ANOTHER_WORKER:
-                self._failed.add(self.address)
-            raise
+        with _noting_failure(self.address, self._failed), self._waiting(self.address, timeout_s):
+            await work
+
+
+@contextmanager
+def _noting_failure(address: WorkerAddress, failed: set[WorkerAddress]) -> Iterator[None]:
+    """Add a worker to `failed` if another one might succeed where it fails."""
+    try:
+        yield
+    except AlluxioError as error:
+        if error.status in _ANOTHER_WORKER:
+            failed.add(address)
+        raise
 
 
 @end_at_caller
@@ -151,6 +158,7 @@ class AsyncFileWriter:
         self._with_ufs = write_type in ("CACHE_THROUGH", "THROUGH")
         self._held = bytearray()
         self._whole = b""  # all of a small file, once it is being closed
+        self._has_whole: WorkerAddress | None = None  # the worker that has just taken it by one call
         self._position = 0  # handed on, without what is held
         self._current: list[_OnWorker] = []
         self._current_position = 0
@@ -338,7 +346,7 @@ class AsyncFileWriter:
             await self._send(memoryview(held))
 
     async def _send(self, view: memoryview) -> None:
-        if self._with_ufs and self._ufs is None:
+        if self._with_ufs and self._ufs is None and not self._whole:
             await self.open_ufs()
         while view:
             offset = self._current_position
@@ -394,7 +402,7 @@ class AsyncFileWriter:
         if self._file.only_block_id is not None and not self._block_count:
             return self._file.only_block_id
         created = self._file.created
-        options = request_options.new_block(self._settings.defaults, created.file_id)
+        options = request_options.new_block(self._settings.defaults, created.file_id, len(self._whole) or None)
         return await self._context.master.new_block_id(created.path, self._block_count, options)
 
     async def _begin_again(self) -> bool:
@@ -452,6 +460,7 @@ class AsyncFileWriter:
                 await put_block(
                     channel, block_id, self._whole, tier=tier, medium=medium, limits=self._limits, count=count
                 )
+                self._has_whole = address
                 return None
             except Unimplemented:
                 context.only_streams.add(address)
@@ -490,25 +499,28 @@ class AsyncFileWriter:
                 await asyncio.sleep(pause_s)
                 self._failed &= avoided
                 continue
-            status = self._file.created
-            command = ufs_file_command(
-                ufs_path=status.ufs_path,
-                mount_id=status.mount_id,
-                owner=status.owner,
-                group=status.group,
-                mode=status.mode,
-                acl=self._acl,
-                file_id=status.file_id,
-            )
+            channel = self._context.channel(address)
             try:
                 with self._waiting(address, self._limits.data_timeout_s):
-                    self._ufs = await RemoteWriter.open(self._context.channel(address), command, self._limits)
+                    self._ufs = await RemoteWriter.open(channel, self._ufs_command(), self._limits)
                 self._to_ufs = _OnWorker(self._ufs, address, self._failed, self._limits, self._waiting)
             except AlluxioError as error:
                 if error.status not in _ANOTHER_WORKER:
                     raise
                 self._failed.add(address)
                 last = error
+
+    def _ufs_command(self) -> Any:
+        status = self._file.created
+        return ufs_file_command(
+            ufs_path=status.ufs_path,
+            mount_id=status.mount_id,
+            owner=status.owner,
+            group=status.group,
+            mode=status.mode,
+            acl=self._acl,
+            file_id=status.file_id,
+        )
 
     def _with_path(self, error: AlluxioError) -> AlluxioError:
         """Return a worker's error with the path of the file, since a worker knows only blocks."""
@@ -541,12 +553,7 @@ class AsyncFileWriter:
         ufs_length: int | None = None
         content_hash: str | None = None
         if self._with_ufs:
-            if self._ufs is None:
-                await self.open_ufs()
-            assert self._ufs is not None and self._to_ufs is not None
-            self._may_be_stored = True
-            await self._to_ufs.close()
-            ufs_length, content_hash = self._position, self._ufs.content_hash
+            ufs_length, content_hash = self._position, await self._store()
         persist = self._write_type == "ASYNC_THROUGH" and self._persistence_wait_ms != -1
         created = self._file.created
         options = request_options.complete_file(
@@ -570,6 +577,27 @@ class AsyncFileWriter:
             await self._until_persisted(self._persisted_within_s)
         if replacing is not None:
             await self._replace(replacing)
+
+    async def _store(self) -> str | None:
+        """Give the file its name in the under storage; return its content hash, if the storage has one."""
+        if self._ufs is None and self._has_whole is not None:
+            with suppress(Unimplemented):
+                return await self._put_file(self._has_whole)
+        if self._ufs is None:
+            await self.open_ufs()
+            assert self._to_ufs is not None
+            await self._to_ufs.write(memoryview(self._whole))
+        assert self._ufs is not None and self._to_ufs is not None
+        self._may_be_stored = True
+        await self._to_ufs.close()
+        return self._ufs.content_hash
+
+    async def _put_file(self, address: WorkerAddress) -> str | None:
+        """Store a small file by one call. No other worker is tried: this one may have published it before it failed."""
+        channel, limits = self._context.channel(address), self._limits
+        self._may_be_stored = True
+        with _noting_failure(address, self._failed), self._waiting(address, limits.close_timeout_s):
+            return await put_file(channel, self._ufs_command(), self._whole, limits)
 
     async def _complete(self, options: Any) -> bool:
         """Complete the file on the master; return whether it has taken the extended attributes."""

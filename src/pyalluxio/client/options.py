@@ -217,9 +217,9 @@ def create_directory(
     return options
 
 
-def new_block(defaults: Defaults, file_id: int | None = None) -> Any:
-    """Return the options of GetNewBlockIdForFile."""
-    return pb.GetNewBlockIdForFilePOptions(commonOptions=for_change(defaults), fileId=file_id)
+def new_block(defaults: Defaults, file_id: int | None = None, length_bytes: int | None = None) -> Any:
+    """Return the options of GetNewBlockIdForFile; `length_bytes` is that of a file with only this block."""
+    return pb.GetNewBlockIdForFilePOptions(commonOptions=for_change(defaults), fileId=file_id, lengthBytes=length_bytes)
 
 
 def complete_file(

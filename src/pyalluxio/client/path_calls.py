@@ -655,7 +655,8 @@ class PathCalls:
             policy=policy,
             avoid=avoid,
         )
-        if kind in ("THROUGH", "CACHE_THROUGH"):
+        is_one_call = kind == "CACHE_THROUGH" and file.knows_ids and 0 < (length_bytes or 0) <= SMALL_BLOCK_BYTES_MAX
+        if kind in ("THROUGH", "CACHE_THROUGH") and not is_one_call:
             try:
                 await writer.open_ufs()
             except BaseException:  # also when the caller is cancelled

@@ -33,6 +33,7 @@ class BlockWorkerService:
     write_block: Callable[..., Any]
     get_block: Callable[..., Any]
     put_block: Callable[..., Any]
+    put_file: Callable[..., Any]
     link_block: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
@@ -57,6 +58,7 @@ class BlockWorkerService:
         self.write_block = writes.write_block
         self.get_block = reads.get_block
         self.put_block = writes.put_block
+        self.put_file = writes.put_file
         self.link_block = writes.link_block
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block

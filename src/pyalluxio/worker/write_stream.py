@@ -1,4 +1,4 @@
-"""WriteBlock and PutBlock: the targets of a block or a file of the under storage; `receiving` has the stream.
+"""WriteBlock, PutBlock and PutFile: the targets of a block or a file of the under storage; `receiving` has the stream.
 
 Three targets, one stream: a block here (ALLUXIO_BLOCK), a file there (UFS_FILE), or a block here that moves to the
 under storage when this worker is full (UFS_FALLBACK_BLOCK). The stream only ends with OK after the master knows the
@@ -37,7 +37,7 @@ CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
 
 
 class WriteStreams:
-    """Handles WriteBlock, PutBlock and LinkBlock."""
+    """Handles WriteBlock, PutBlock, PutFile and LinkBlock."""
 
     def __init__(
         self,
@@ -101,6 +101,15 @@ class WriteStreams:
             self._metrics.active_writes -= 1
             await target.discard()
         return PutBlockResponse()
+
+    async def put_file(self, request: Any, call: Any) -> Any:
+        """Write and publish a file of the under storage that has arrived in one message."""
+        if request.command.type != pb.UFS_FILE:
+            raise InvalidArgument("PutFile needs the command of a file in the under storage; use PutBlock for a block.")
+        async with self.opened(request.command) as target:
+            await target.write(memoryview(request.data))
+            self.count_received(target.position)
+            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
 
     async def link_block(self, request: Any, call: Any) -> Any:
         """Commit a block with the content of another one."""

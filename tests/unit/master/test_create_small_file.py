@@ -65,6 +65,38 @@ async def test_only_its_own_writer_completes_it() -> None:
             await cluster.call("complete_file", messages.CompleteFilePRequest(path="/f"))
 
 
+async def new_block(cluster: Harness, file_id: int, operation: int, length_bytes: int) -> int:
+    options = messages.GetNewBlockIdForFilePOptions(fileId=file_id, lengthBytes=length_bytes)
+    options.commonOptions.operationId.mostSignificantBits = operation
+    options.commonOptions.operationId.leastSignificantBits = operation
+    request = messages.GetNewBlockIdForFilePRequest(path="/f", options=options)
+    return int((await cluster.call("get_new_block_id_for_file", request)).id)
+
+
+async def test_a_writer_may_name_the_length_when_it_asks_for_the_block() -> None:
+    """Most programs know it only when they close the file."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        file_id = (await create(cluster, 1, 0)).fileInfo.fileId
+        block_id = await new_block(cluster, file_id, 2, 5)
+    async with disk.master() as cluster:
+        assert await new_block(cluster, file_id, 2, 5) == block_id
+        assert cluster.master.block_master.metadata.block_length(block_id) == 5
+        with pytest.raises(FileDoesNotExist, match="replaced by another client"):
+            await cluster.call("complete_file", messages.CompleteFilePRequest(path="/f"))
+        await cluster.call("remove", messages.DeletePRequest(path="/f"))
+        assert cluster.master.block_master.metadata.block_length(block_id) is None
+    disk.check()
+
+
+@pytest.mark.parametrize("lengths", [[-1], [0], [10], [0, 5]])
+async def test_a_length_that_is_not_that_of_a_single_block_is_ignored(lengths: list[int]) -> None:
+    async with Disk().master() as cluster:
+        file_id = (await create(cluster, 1, 0)).fileInfo.fileId
+        blocks = [await new_block(cluster, file_id, 2 + number, length) for number, length in enumerate(lengths)]
+        assert {cluster.master.block_master.metadata.block_length(block) for block in blocks} == {None}
+
+
 async def test_a_leader_that_was_cut_off_does_not_accept_its_block(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client would complete the file at the next leader, which does not know where the block is."""
 

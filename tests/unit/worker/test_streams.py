@@ -10,8 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.client.block_reader import ReadRange, UfsBlock
+from pyalluxio.client.block_writer import RemoteWriter, WriteLimits, put_file
 from pyalluxio.client.small_range import SmallRange
 from pyalluxio.errors import (
+    AlluxioError,
     AlreadyExists,
     FileDoesNotExist,
     InvalidArgument,
@@ -348,13 +350,17 @@ async def test_a_file_cut_while_it_is_read_ends_the_read(worker: WorkerUnderTest
     assert worker.committed == {}
 
 
-async def write_ufs_file(worker: WorkerUnderTest, name: str, chunks: list[bytes]) -> object:
-    stream = await worker.stream("WriteBlock")
+def ufs_file_command(worker: WorkerUnderTest, name: str) -> pb.WriteRequestCommand:
     command = pb.WriteRequestCommand(type=pb.UFS_FILE, id=-1)
     command.create_ufs_file_options.ufs_path = f"{worker.ufs}/{name}"
     command.create_ufs_file_options.mode = 0o640
     command.create_ufs_file_options.mount_id = MOUNT_ID
-    await stream.write(pb.WriteRequest(command=command))
+    return command
+
+
+async def write_ufs_file(worker: WorkerUnderTest, name: str, chunks: list[bytes]) -> object:
+    stream = await worker.stream("WriteBlock")
+    await stream.write(pb.WriteRequest(command=ufs_file_command(worker, name)))
     for chunk in chunks:
         await stream.write(pb.WriteRequest(chunk=pb.Chunk(data=chunk)))
     return stream
@@ -369,6 +375,26 @@ async def test_under_storage_file_is_written(worker: WorkerUnderTest, chunks: li
     written = worker.ufs / "d" / "e" / "file"
     assert written.read_bytes() == b"".join(chunks)
     assert written.stat().st_mode & 0o777 == 0o640
+
+
+async def test_one_call_writes_a_small_under_storage_file(worker: WorkerUnderTest) -> None:
+    await put_file(worker.channel, ufs_file_command(worker, "d/file"), b"small", WriteLimits())
+    [written] = (worker.ufs / "d").iterdir()
+    assert (written.name, written.read_bytes(), written.stat().st_mode & 0o777) == ("file", b"small", 0o640)
+    assert worker.metrics.active_writes == 0
+
+
+async def test_one_call_is_refused_like_a_stream_and_leaves_nothing(worker: WorkerUnderTest) -> None:
+    (worker.ufs / "folder").mkdir()
+    for name in ("../outside", "folder"):
+        with pytest.raises(AlluxioError) as by_call:
+            await put_file(worker.channel, ufs_file_command(worker, name), b"small", WriteLimits())
+        with pytest.raises(type(by_call.value)):
+            stream = await RemoteWriter.open(worker.channel, ufs_file_command(worker, name), WriteLimits())
+            await stream.close()
+    with pytest.raises(InvalidArgument, match="use PutBlock"):
+        await put_file(worker.channel, pb.WriteRequestCommand(id=A), b"small", WriteLimits())
+    assert [path.name for path in worker.ufs.parent.rglob("*") if path.is_file()] == []
 
 
 async def test_cancelled_under_storage_file_vanishes(worker: WorkerUnderTest) -> None:

@@ -6,6 +6,8 @@ only after a worker has acknowledged the block. A writer that links the blocks o
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from pyalluxio.ids import block_id, container_id
 from pyalluxio.journal.entries import BlockInfoEntry, NewBlockEntry, OperationId, UpdateInodeFileEntry
 from pyalluxio.master.ops import create_file
@@ -41,11 +43,17 @@ def run(
         context.emit(NewBlockEntry(info.file_id))
     else:
         context.emit(UpdateInodeFileEntry(id=info.file_id, set_blocks=tuple(range(block, block + len(lengths)))))
+    context.remember(with_block, info.file_id)
+    record_lengths(context, info.file_id, lengths)
+    return info, block
+
+
+def record_lengths(context: OpContext, file_id: int, lengths: Sequence[int]) -> None:
+    """Journal the lengths of all blocks of a file before they are written."""
+    block = block_id(container_id(file_id), 0)
     for number, length in enumerate(lengths):
         context.emit(BlockInfoEntry(block + number, length))
-    context.remember(with_block, info.file_id)
-    context.remember(operation_ids.with_block(_MARK, block), info.file_id)
-    return info, block
+    context.remember(operation_ids.with_block(_MARK, block), file_id)
 
 
 def gets_blocks(context: ReadContext, request: CreateFileRequest, length_bytes: int, *, all_blocks: bool) -> bool:
@@ -55,6 +63,6 @@ def gets_blocks(context: ReadContext, request: CreateFileRequest, length_bytes: 
     return fits and features.is_on(context.tx, features.Feature.SMALL_FILES)
 
 
-def has_created(context: ReadContext, file_id: int) -> bool:
-    """Return whether a recent file was created here, so that only its own writer knows if its block is written."""
+def has_early_lengths(context: ReadContext, file_id: int) -> bool:
+    """Return whether a recent file has such lengths, so that only its own writer knows if its blocks are written."""
     return context.is_done(operation_ids.with_block(_MARK, block_id(container_id(file_id), 0)))

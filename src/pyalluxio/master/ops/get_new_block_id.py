@@ -6,7 +6,7 @@ from pyalluxio.errors import FileAlreadyCompleted, FileDoesNotExist, Internal
 from pyalluxio.journal.entries import NewBlockEntry, OperationId
 from pyalluxio.master.ops import checks, create_small_file, live_writers
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
-from pyalluxio.master.state import operation_ids
+from pyalluxio.master.state import features, operation_ids
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import BLOCKS_MAX, UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import lookup
@@ -17,12 +17,19 @@ from pyalluxio.master.state.tx import INODES
 SEARCHED_BLOCKS = 16
 
 
-def run(context: OpContext, path: str, operation_id: OperationId | None = None, file_id: int | None = None) -> int:
+def run(
+    context: OpContext,
+    path: str,
+    operation_id: OperationId | None = None,
+    file_id: int | None = None,
+    length_bytes: int = 0,
+) -> int:
     """Add the next block to an incomplete file and return its id.
 
     If repeated with the same operation id, it returns the block that was added before.
 
-    file_id  the file that the caller writes, if it sends that: another file at the path is not changed
+    file_id       the file that the caller writes, if it sends that: another file at the path is not changed
+    length_bytes  of a file with only this block, whose commit by the worker then needs no journal entry
 
     Raises:  FileDoesNotExist: missing, or a directory; InvalidPath; AccessDenied; Internal: too many blocks;
              FileAlreadyCompleted.
@@ -43,6 +50,9 @@ def run(context: OpContext, path: str, operation_id: OperationId | None = None, 
     added = require(context.tx.get(INODES, inode.id), f'File "{path}"').block_ids[-1]
     if operation_id is not None:
         context.remember(operation_ids.with_block(operation_id, added), inode.id)
+    is_only = file_id is not None and not inode.block_ids and 0 < length_bytes < inode.block_size_bytes
+    if is_only and features.is_on(context.tx, features.Feature.SMALL_FILES):
+        create_small_file.record_lengths(context, inode.id, (length_bytes,))
     return added
 
 
@@ -65,6 +75,7 @@ def file_to_write(context: ReadContext, path: str, file_id: int | None = None) -
         raise FileDoesNotExist.at(path)
     if inode.is_directory:
         raise FileDoesNotExist(f'Path "{path}" must be a file.')
-    if file_id is None and not inode.completed and inode.block_ids and create_small_file.has_created(context, inode.id):
+    is_begun = not inode.completed and inode.block_ids
+    if file_id is None and is_begun and create_small_file.has_early_lengths(context, inode.id):
         raise FileDoesNotExist(f'File "{path}" was replaced by another client while it was being written.')
     return inode

@@ -208,8 +208,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if file_id is None:
             self._writers.check(path, call)
         operation_id = call_id(request.options.commonOptions, call.user, "GetNewBlockIdForFile", path)
+        length_bytes = request.options.lengthBytes
         block_id = await self._master.write(
-            call.user, lambda context: get_new_block_id.run(context, path, operation_id, file_id), (path,)
+            call.user, lambda context: get_new_block_id.run(context, path, operation_id, file_id, length_bytes), (path,)
         )
         return messages.GetNewBlockIdForFilePResponse(id=block_id)
 

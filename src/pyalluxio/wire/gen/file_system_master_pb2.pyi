@@ -431,12 +431,14 @@ class GetNewBlockIdForFilePResponse(_message.Message):
     def __init__(self, id: _Optional[int] = ...) -> None: ...
 
 class GetNewBlockIdForFilePOptions(_message.Message):
-    __slots__ = ("commonOptions", "fileId")
+    __slots__ = ("commonOptions", "fileId", "lengthBytes")
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
+    LENGTHBYTES_FIELD_NUMBER: _ClassVar[int]
     commonOptions: FileSystemMasterCommonPOptions
     fileId: int
-    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., fileId: _Optional[int] = ...) -> None: ...
+    lengthBytes: int
+    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., fileId: _Optional[int] = ..., lengthBytes: _Optional[int] = ...) -> None: ...
 
 class GetNewBlockIdForFilePRequest(_message.Message):
     __slots__ = ("path", "options")

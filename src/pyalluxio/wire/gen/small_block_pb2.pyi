@@ -1,7 +1,8 @@
 from pyalluxio.wire.gen import block_worker_pb2 as _block_worker_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Optional as _Optional
+from collections.abc import Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -22,3 +23,11 @@ class PutBlockRequest(_message.Message):
 class PutBlockResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class PutFileRequest(_message.Message):
+    __slots__ = ("command", "data")
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    command: _block_worker_pb2.WriteRequestCommand
+    data: bytes
+    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
