@@ -58,6 +58,9 @@ def test_a_full_worker_says_what_to_do(cluster: Cluster) -> None:
         kept = {f"/kept{number}": write(fs, f"/kept{number}", "MUST_CACHE") for number in range(ROOM)}
         with pytest.raises(ResourceExhausted, match="pinned or have no other copy.*Unpin, persist or delete files"):
             write(fs, "/more", "MUST_CACHE")
+        for length in (SIZE - 1, 5 * SIZE):  # small files have a way of their own
+            fs.write_bytes(f"/through{length}", bytes(length), write_type="CACHE_THROUGH", block_size_bytes=SIZE)
+            assert (cluster.ufs / f"through{length}").read_bytes() == bytes(length)
         check(fs, kept)
         fs.delete("/kept0")
         write(fs, "/more", "MUST_CACHE")

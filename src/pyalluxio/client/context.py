@@ -8,16 +8,15 @@ import errno
 import logging
 import random
 import time
-from collections.abc import Callable, Collection, Coroutine, Iterator
+from collections.abc import Callable, Collection, Coroutine
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 from weakref import WeakSet
 
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, Status, Unavailable
+from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.block_folders import BlockFolders
@@ -26,11 +25,10 @@ if TYPE_CHECKING:
     from pyalluxio.client.moved_bytes import MovedBytes
     from pyalluxio.client.renewals import Renewals
     from pyalluxio.client.settings import Settings
+    from pyalluxio.client.silent_workers import SilentWorkers
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
-
-VERSIONS = "alluxio.grpc.version.ServiceVersionClientService"
 
 BACKGROUND_TASKS_MAX = 64
 BACKGROUND_GRACE_S = 2.0
@@ -38,10 +36,6 @@ BACKGROUND_GRACE_S = 2.0
 # A worker that restarts is back within seconds; who waits for longer wants to know for what. Once for all files.
 REPORT_WAIT_AFTER_S = 3.0
 REPORT_WAIT_EVERY_S = 60.0
-# One that is there may be slow because its under storage is: then it is asked whether it answers, again and again.
-REPORT_SILENCE_AFTER_S = 5.0
-REPORT_BUSY_AFTER_S = 30.0
-ANSWERS_WITHIN_S = 5.0
 # This process, or its host, has too many open files.
 _TOO_MANY_OPEN = frozenset({errno.EMFILE, errno.ENFILE})
 
@@ -111,6 +105,13 @@ class Context:
 
         return Renewals(self.master)
 
+    @cached_property
+    def silent(self) -> SilentWorkers:
+        """The workers that do not answer, and the steps that wait for them."""
+        from pyalluxio.client.silent_workers import SilentWorkers
+
+        return SilentWorkers(self, self._worker_options)
+
     @property
     def settings(self) -> Settings:
         """How files are read and written where a path has no defaults of its own."""
@@ -150,6 +151,10 @@ class Context:
             self.workers_known = self._counting(await self.master.workers())
             self._workers_known_at_s = now
         return self.workers_known
+
+    async def answering_workers(self, *, fresh: bool = False) -> list[WorkerInfo]:
+        """Return those of `workers` that should get new work."""
+        return self.silent.left_out(await self.workers(fresh=fresh))
 
     def _counting(self, live: list[WorkerInfo]) -> list[WorkerInfo]:
         if not self._only_workers:
@@ -195,49 +200,6 @@ class Context:
         self._wait_reported_at_s = now_s
         log.warning("%s is waiting for a worker, for up to %.0f s more: %s", path, left_s, reason)
 
-    @contextlib.contextmanager
-    def waiting(self, path: str, address: WorkerAddress, timeout_s: float) -> Iterator[None]:
-        """Report a step that waits for one worker, up to `timeout_s`, like other waits if it takes long."""
-        watches: list[asyncio.Task[None]] = []
-
-        def watch() -> None:
-            watches.append(asyncio.create_task(self._watch(path, address, timeout_s)))
-
-        timer = asyncio.get_running_loop().call_later(REPORT_SILENCE_AFTER_S, watch)
-        try:
-            yield
-        finally:
-            timer.cancel()
-            for task in watches:
-                task.cancel()
-
-    async def _watch(self, path: str, address: WorkerAddress, timeout_s: float) -> None:
-        """Report a worker that does not answer, and much later one that does and has not finished yet."""
-        began_s = self.clock() - REPORT_SILENCE_AFTER_S
-        while True:
-            answers = await self._answers(address)
-            waited_s = self.clock() - began_s
-            if not answers:
-                self.report_wait(path, f"{address} does not answer", waited_s, timeout_s - waited_s)
-            elif waited_s >= REPORT_BUSY_AFTER_S:
-                why = f"{address} has been busy with it for {waited_s:.0f} s; its disk or the under storage is slow"
-                self.report_wait(path, why, waited_s, timeout_s - waited_s)
-            await asyncio.sleep(REPORT_SILENCE_AFTER_S)
-
-    async def _answers(self, address: WorkerAddress) -> bool:
-        """Ask a worker for the version of its service, over a connection of its own; any answer will do."""
-        from pyalluxio.wire.gen import version_pb2
-
-        channel = Channel(address.target, self._worker_options)
-        request = version_pb2.GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
-        try:
-            await channel.unary(method(VERSIONS, "getServiceVersion"), request, ANSWERS_WITHIN_S, authenticated=False)
-        except AlluxioError as error:
-            return error.status not in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED)
-        finally:
-            await channel.close()
-        return True
-
     def in_background(self, work: Coroutine[Any, Any, None]) -> bool:
         """Run work without waiting for it, such as a request to cache; False if too much of it is running."""
         if len(self._background) >= BACKGROUND_TASKS_MAX:
@@ -267,6 +229,8 @@ class Context:
                 task.cancel()
         if "renewals" in self.__dict__:
             await self.renewals.close()
+        if "silent" in self.__dict__:
+            await self.silent.close()
         if "folders" in self.__dict__:
             await self.folders.close()
         if "moved" in self.__dict__:

@@ -405,7 +405,7 @@ class AsyncFileReader:
                         await self._open_ahead(block)
                 source = self._stream.source
                 if not self._stream.pending:
-                    with self._waiting(source):
+                    with self._waiting(source, self._stream.block):
                         await self._stream.receive()
                 piece = self._stream.take(size_max)
                 self._position += len(piece)
@@ -420,7 +420,7 @@ class AsyncFileReader:
 
     async def _open_stream(self, source: Source, block: BlockInfo, start: int, length: int) -> _BlockStream:
         what = self._range(block, start, length, position_short=False)
-        with self._waiting(source):
+        with self._waiting(source, block):
             reader = await self._open_remote(source, what)
         return _BlockStream(reader, source, block, block.offset + start, length, starts_at_zero=start == 0)
 
@@ -517,7 +517,7 @@ class AsyncFileReader:
                     await self._forget_local(block.offset // self.version.block_size_bytes)
                     raise Unavailable(f"The file of block {block.block_id} is shorter than the block.")
                 assert source is not None
-                with self._waiting(source):
+                with self._waiting(source, block):
                     await self._pread_remote(source, block, start, view)
                 return
             except AlluxioError as error:
@@ -563,11 +563,16 @@ class AsyncFileReader:
         if self._context.clock() - self._status_at_s > settings.status_expires_s:
             await self._refresh()
             block, _ = self._block_at(block.offset)
-        workers = await self._context.workers()
+        workers = await self._context.answering_workers()
         return source_for_block(self.version, block, workers, settings.locality, settings.ufs_read_policy, self._failed)
 
-    def _waiting(self, source: Source) -> AbstractContextManager[None]:
-        return self._context.waiting(self.version.path, source.address, self._settings.read_timeout_s)
+    def _waiting(self, source: Source, block: BlockInfo) -> AbstractContextManager[None]:
+        def can_take_over(other: WorkerAddress) -> bool:
+            has_copy = any(location.address == other for location in block.locations)
+            return other not in self._failed and (has_copy or is_in_ufs(self.version))
+
+        timeout_s = self._settings.read_timeout_s
+        return self._context.silent.waiting(self.version.path, source.address, timeout_s, can_take_over)
 
     async def _open_local(self, source: Source, block: BlockInfo) -> LocalBlockReader | None:
         """Return the block's file on this host, or None if the block must be streamed."""
@@ -586,7 +591,7 @@ class AsyncFileReader:
             channel = self._context.channel(source.address)
             count, learn = self._context.moved.read, partial(folders.learn, source.address)
             timeout_s = self._settings.read_timeout_s
-            with self._waiting(source):
+            with self._waiting(source, block):
                 local = await LocalBlockReader.open(channel, block.block_id, promote, timeout_s, count, learn)
         except AlluxioError as error:
             if error.status is Status.NOT_FOUND:  # evicted meanwhile: the stream may fetch it from the under storage

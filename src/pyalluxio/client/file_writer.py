@@ -139,6 +139,7 @@ class AsyncFileWriter:
         self._file = file
         self.status = status = file.status()
         self.is_removed = False  # given up, and deleted again
+        self.can_start_over = False  # its caller writes the file again if a worker fails
         self.is_refused = False  # it was deferred, and the leader or the path has changed since
         self._may_exist = not file.is_deferred
         self._write_type = write_type
@@ -170,6 +171,7 @@ class AsyncFileWriter:
         self._may_be_stored = False
         self._xattr: dict[str, bytes] = {}
         self._persisted_within_s: float | None = None
+        self._avoided = frozenset(avoid)
         self._failed: set[WorkerAddress] = set(avoid)
         self._state = "open"
         self._on_error = DiscardOnError(file.path)
@@ -428,7 +430,7 @@ class AsyncFileWriter:
         """Open a block on a worker, on another one when the first cannot."""
         last: AlluxioError | None = None
         while True:
-            workers = await self._context.workers(fresh=last is not None)
+            workers = await self._context.answering_workers(fresh=last is not None)
             try:
                 address = worker_for_block(
                     workers, self._block_size, self._settings.locality, self._policy, self._failed | used
@@ -436,7 +438,7 @@ class AsyncFileWriter:
             except AlluxioError as error:
                 raise self._with_path(last) if last is not None else error from error
             try:
-                with self._waiting(address, self._limits.data_timeout_s):
+                with self._waiting(address, self._limits.data_timeout_s, is_opening=True):
                     return await self._open_on(address, block_id), address
             except AlluxioError as error:
                 if error.status not in _ANOTHER_WORKER:
@@ -445,8 +447,16 @@ class AsyncFileWriter:
                 self._failed.add(address)
                 last = error
 
-    def _waiting(self, address: WorkerAddress, timeout_s: float) -> AbstractContextManager[None]:
-        return self._context.waiting(self.status.path, address, timeout_s)
+    def _waiting(
+        self, address: WorkerAddress, timeout_s: float, *, is_opening: bool = False
+    ) -> AbstractContextManager[None]:
+        """Watch a step. A silent worker is left only if that loses nothing, since it may just be paused.
+
+        One that is publishing the file is never left: when it wakes up, it could replace a newer file.
+        """
+        may_leave = is_opening or (self.can_start_over and not self._may_be_stored)
+        can_take_over = (lambda other: other not in self._failed) if may_leave else None
+        return self._context.silent.waiting(self.status.path, address, timeout_s, can_take_over)
 
     async def _open_on(self, address: WorkerAddress, block_id: int) -> BlockWriter | None:
         """Return a writer for a block; None if one call has written and committed all of it."""
@@ -486,9 +496,10 @@ class AsyncFileWriter:
     async def open_ufs(self) -> None:
         """Open the file of the under storage, through one worker for the whole file."""
         last: AlluxioError | None = None
-        avoided, pauses_s = frozenset(self._failed), iter(RESTART_PAUSES_S)
+        self._failed &= self._avoided  # one that could not cache a block, as when it is full, may store the file
+        pauses_s = iter(RESTART_PAUSES_S)
         while self._ufs is None:
-            workers = await self._context.workers(fresh=last is not None)
+            workers = await self._context.answering_workers(fresh=last is not None)
             try:
                 address = worker_for_block(workers, 0, self._settings.locality, self._policy, self._failed)
             except AlluxioError as error:
@@ -497,11 +508,11 @@ class AsyncFileWriter:
                     raise self._with_path(last) if last is not None else error from error
                 log.warning("%s waits for the workers, which may be restarting: %s", self.status.path, last)
                 await asyncio.sleep(pause_s)
-                self._failed &= avoided
+                self._failed &= self._avoided
                 continue
             channel = self._context.channel(address)
             try:
-                with self._waiting(address, self._limits.data_timeout_s):
+                with self._waiting(address, self._limits.data_timeout_s, is_opening=True):
                     self._ufs = await RemoteWriter.open(channel, self._ufs_command(), self._limits)
                 self._to_ufs = _OnWorker(self._ufs, address, self._failed, self._limits, self._waiting)
             except AlluxioError as error:

@@ -50,7 +50,7 @@ async def write_whole(
     """
     tries_left = TRIES_MAX
     while True:
-        known = file.failed_workers
+        known, file.can_start_over = file.failed_workers, tries_left > 1
         try:
             async with file:
                 await fill(file)

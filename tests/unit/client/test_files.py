@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.client import context
+from pyalluxio.client import context, silent_workers
 from pyalluxio.client.block_reader import INLINE_BYTES_MAX, LocalBlockReader
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
@@ -422,8 +422,8 @@ async def test_a_wait_for_a_silent_worker_is_reported(
     monkeypatch.setattr(context, "REPORT_WAIT_AFTER_S", 0.0)
     async with small_cluster() as cluster:
         await write(cluster, "/f", DATA)
-        monkeypatch.setattr(context, "REPORT_SILENCE_AFTER_S", 0.01)
-        monkeypatch.setattr(context, "ANSWERS_WITHIN_S", 0.1)
+        monkeypatch.setattr(silent_workers, "ASK_AFTER_S", 0.01)
+        monkeypatch.setattr(silent_workers, "ANSWERS_WITHIN_S", 0.1)
         cluster.workers[0].is_silent = True
         async with await cluster.fs.open_file("/f") as file:
             ways = {"stream": file.read, "positioned": lambda: file.pread(0, 10), "write": lambda: write(cluster, "/g")}
@@ -441,8 +441,8 @@ async def test_a_slow_worker_is_not_called_silent(
 ) -> None:
     """An upload over a slow line looked like a worker that hangs; people restarted it."""
     monkeypatch.setattr(context, "REPORT_WAIT_AFTER_S", 0.0)
-    monkeypatch.setattr(context, "REPORT_SILENCE_AFTER_S", 0.01)
-    monkeypatch.setattr(context, "REPORT_BUSY_AFTER_S", 0.2)
+    monkeypatch.setattr(silent_workers, "ASK_AFTER_S", 0.01)
+    monkeypatch.setattr(silent_workers, "REPORT_BUSY_AFTER_S", 0.2)
     async with small_cluster() as cluster:
         cluster.workers[0].is_slow = True
         waiting = asyncio.ensure_future(write(cluster, "/g"))
