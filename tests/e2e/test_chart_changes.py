@@ -155,6 +155,15 @@ def test_after_the_loss_of_all_volumes_an_operator_decides(node: Node) -> None:
     assert "pinned=true" in release.alluxio("fs stat /stored")
     assert SAMPLE in release.alluxio("fs cat /stored")
 
+    # Without a backup, as the manual says: a new cluster, with new workers.
+    release.upgrade({"journal": {"format": {"generation": 3}}, "master": {"properties": dict.fromkeys(restore)}})
+    lose_masters(release, range(3), volumes=range(3))
+    release.pods.pop("alluxio-worker-0").kill()
+    release.scale()
+    release.wait_until_ready()
+    assert "pinned=false" in release.alluxio("fs stat /stored")
+    assert SAMPLE in release.alluxio("fs cat /stored")
+
 
 def test_a_bucket_with_credentials_from_a_secret(node: Node) -> None:
     """The installation of the manual: init containers, masters and workers each need the credentials."""

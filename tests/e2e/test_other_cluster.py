@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import http.client
 import json
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -37,6 +38,15 @@ def other_cluster(folder: Path, address: str) -> Iterator[Cluster]:
                 server.kill()
 
 
+def readiness(served: Cluster) -> int:
+    connection = http.client.HTTPConnection(
+        cluster.HOST, int(served.worker.properties["alluxio.worker.web.port"]), timeout=30
+    )
+    with closing(connection):
+        connection.request("GET", "/health/ready")
+        return connection.getresponse().status
+
+
 def test_a_worker_keeps_to_its_cluster(tmp_path: Path) -> None:
     """Block ids begin at the same number everywhere, so readers of the other cluster got the bytes of this one."""
     with cluster.running(tmp_path / "own") as own:
@@ -46,6 +56,7 @@ def test_a_worker_keeps_to_its_cluster(tmp_path: Path) -> None:
         with other_cluster(tmp_path / "other", own.address) as other:
             (other.ufs / "f").write_bytes(b"not")
             wait_until(lambda: REFUSED in own.worker.log_text(), 60, "a refusal")
+            wait_until(lambda: readiness(own) == 503, 60, "the worker's own report that it is not ready")
             other.add_worker()
             assert json.loads(other.alluxio("info", "report").stdout)["liveWorkers"] == 1
             with other.file_system() as files:

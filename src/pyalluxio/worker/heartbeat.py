@@ -245,6 +245,8 @@ class MasterReporter:
                 if self.last_error is None or self.last_error.status is not error.status:
                     log.warning("A report to %s failed, trying again: %s", self.name, error)
                 self.last_error = error
+                if error.status is Status.FAILED_PRECONDITION:  # that master belongs to another cluster by now
+                    self._registered.clear()
                 if error.status in _REFUSALS:
                     pause_s = max(pause_s, REFUSED_PAUSE_S)
             finally:

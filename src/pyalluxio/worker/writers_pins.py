@@ -37,8 +37,9 @@ QUESTIONS_MAX = 2  # per second: a hundred workers may start at the same time
 RELEASED_AT_ONCE = 1_000
 # How long a writer waits while this looks for space.
 SEARCH_S_MAX = 5.0
-# The pause after an unsuccessful search of all files, as a multiple of its duration.
+# The pause after an unsuccessful search of all files, as a multiple of its duration. A few files need none.
 SEARCH_REST = 10
+FEW_FILES = 100
 
 PERSISTED = "PERSISTED"
 
@@ -63,6 +64,7 @@ class WritersPins:
         self._unfinished: dict[InodeId, tuple[float, float]] = {}
         blocks.store.unfinished_files = self._unfinished.keys()
         self._searched_to = -1  # the position in the store's list where the next search continues
+        self._searched_count = 0
         self._search_took_s = 0.0  # spent on requests about all files, since the first one
         self._search_after_s = clock()
 
@@ -121,9 +123,11 @@ class WritersPins:
         while self._clock() < end_s:
             self._searched_to, group = self._blocks.store.creation_pins_after(self._searched_to)
             if not group:
-                self._search_after_s = self._clock() + SEARCH_REST * self._search_took_s
-                self._searched_to, self._search_took_s = -1, 0.0
+                if self._searched_count > FEW_FILES or not self.takes_many:
+                    self._search_after_s = self._clock() + SEARCH_REST * self._search_took_s
+                self._searched_to, self._searched_count, self._search_took_s = -1, 0, 0.0
                 return False
+            self._searched_count += len(group)
             count = 0
             for start in range(0, len(group), self._count_max):
                 count += await self._ask(group[start : start + self._count_max])
