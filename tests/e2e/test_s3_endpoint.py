@@ -237,6 +237,16 @@ def test_a_key_that_would_be_another_path_is_refused(endpoint: Proxy, s3: Any, b
     assert keys_of(s3, bucket) == ["a/b", "lead", "q"]
 
 
+def test_a_folder_of_another_program_is_named_as_the_obstacle(servers: Cluster, s3: Any, bucket: str) -> None:
+    """The client was told to try again, which never helped."""
+    assert keys_of(s3, bucket) == []
+    (servers.ufs / bucket / "theirs").mkdir()
+    (servers.ufs / bucket / "theirs/file").write_bytes(b"kept")
+    with refused("ObjectExistsAsDirectory"):
+        s3.put_object(Bucket=bucket, Key="theirs", Body=b"x")
+    assert content(s3, bucket, "theirs/file") == b"kept"
+
+
 def test_a_name_is_a_file_or_a_folder(s3: Any, bucket: str) -> None:
     """S3 allows both at once; replacing one by the other would lose data."""
     s3.put_object(Bucket=bucket, Key="a/b", Body=b"x")
@@ -470,6 +480,17 @@ def test_presigned_urls(endpoint: Proxy, bucket: str, version: str) -> None:
         assert endpoint.s3().head_object(Bucket=bucket, Key="a b/ü")["Metadata"] == {"a": "1"}
     short = url("get_object", 1)
     wait_until(lambda: b"expired" in endpoint.send("GET", short).body, 10, "the end of the URL")
+
+
+@pytest.mark.parametrize("version", ["s3", "s3v4"])
+def test_presigned_urls_below_the_path_of_2_9(endpoint: Proxy, s3: Any, bucket: str, version: str) -> None:
+    """Version 2 signs bucket and key without that path."""
+    s3.put_object(Bucket=bucket, Key="k", Body=b"hello")
+    below = endpoint.s3(signature_version=version, base="/api/v1/s3")
+    url = below.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "k"}).removeprefix(endpoint.url)
+    assert endpoint.send("GET", url).body == b"hello"
+    assert endpoint.send("GET", f"/api/v1/s3{url}").status == 403
+    assert endpoint.send("GET", url.replace("/k?", "/other?")).status == 403
 
 
 def test_keys_change_without_a_restart(servers: Cluster, tmp_path: Path) -> None:

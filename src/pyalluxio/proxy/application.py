@@ -16,7 +16,7 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.obs.request_id import Named, current_request, new_id
 from pyalluxio.proxy import signatures
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
-from pyalluxio.proxy.exchange import ClientGone, Exchange, Receive, Send
+from pyalluxio.proxy.exchange import S3_OF_2_9, ClientGone, Exchange, Receive, Send
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.rest import calls
 from pyalluxio.proxy.rest.calls import FileCalls
@@ -29,7 +29,6 @@ from pyalluxio.proxy.users import Users
 
 log = logging.getLogger(__name__)
 
-S3_OF_2_9 = "/api/v1/s3"
 INFO = "/api/v1/proxy/info"
 LIVE, READY = "/health/live", "/health/ready"
 READY_WITHIN_S = 3.0

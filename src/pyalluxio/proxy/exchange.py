@@ -10,6 +10,7 @@ from urllib.parse import unquote_to_bytes
 Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
+S3_OF_2_9 = "/api/v1/s3"
 # A client that neither sends nor takes a byte for this long loses its connection.
 SILENT_S = 60.0
 _NO_HEADERS: Mapping[str, str] = {}

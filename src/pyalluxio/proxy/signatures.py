@@ -20,7 +20,7 @@ from botocore.compat import HTTPHeaders
 from botocore.credentials import Credentials
 
 from pyalluxio.proxy.access_keys import Key
-from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.exchange import S3_OF_2_9, Exchange
 from pyalluxio.proxy.refusal import Refusal
 
 ALGORITHM = "AWS4-HMAC-SHA256"
@@ -221,13 +221,19 @@ def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
     for name, value in exchange.headers.items():
         headers[name] = _as_text(value)
     signer = _Version2(Credentials(access_key, key.secret), expires)
-    path = exchange.raw_path
-    # botocore ends the path of a bucket with a slash.
-    for signed_path in (path, f"{path}/") if path.count("/") == 1 else (path,):
+    for signed_path in _paths_of_version_2(exchange.raw_path):
         url = SplitResult("", "", signed_path, plain_query, "")
         if _is_same(signer.get_signature(exchange.method, url, headers), query.get("Signature", "")):
             return Caller(key.user)
     raise _mismatch(access_key)
+
+
+def _paths_of_version_2(path: str) -> list[str]:
+    """Return what may be signed for a path: botocore leaves out that of the endpoint, and adds a slash to a bucket."""
+    short = path.removeprefix(S3_OF_2_9)
+    if not short.startswith("/") or short.startswith("/api/v1/"):  # without the prefix, that would name something else
+        short = path
+    return list(dict.fromkeys((path, short, f"{short}/" if short.count("/") == 1 else short)))
 
 
 class _Version2(HmacV1Auth):  # type: ignore[misc]

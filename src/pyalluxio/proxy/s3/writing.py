@@ -116,6 +116,9 @@ async def write_object(
                 log.info("Another client or a fail-over has interrupted the writing of %s: %s", path, error)
             if was_filled and not is_repeatable:
                 break
+        with suppress(NotFound, NotDirectory):  # another program may have made a folder in the under storage
+            if (await request.fs.get_status(path, sync_interval_ms=0)).is_directory:
+                raise _is_folder(request)
         raise Refusal("ServiceUnavailable", f'Another client wrote or deleted "{path}" at the same time: try again.')
 
 
