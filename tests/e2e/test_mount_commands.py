@@ -109,6 +109,19 @@ def test_a_program_that_waits_for_the_cluster_can_be_killed(host: Host, cluster:
     assert (host.folders(), mount.process.is_alive()) == ([], False)
 
 
+def test_a_program_that_waits_for_a_worker_can_be_killed(host: Host, cluster: Cluster) -> None:
+    mount = host.mount("direct_io,alluxio.user.short.circuit.enabled=false")
+    cluster.worker.kill()
+    try:
+        with subprocess.Popen(["cat", mount.here / "data/hello"], env={}) as waiting:
+            wait_until(lambda: "is waiting for a worker" in host.log_text(), 60, "the read")
+            waiting.kill()
+            assert waiting.wait(10) == -signal.SIGKILL
+    finally:
+        cluster.worker.start()
+    assert (mount.here / "data/hello").read_text() == "hello\n"
+
+
 def test_a_line_of_fstab_is_mounted_once_and_plain_umount_ends_the_process(host: Host, cluster: Cluster) -> None:
     folder = host.new_folder()
     (host.folder / "sbin").mkdir()

@@ -230,6 +230,44 @@ def test_without_staging_a_large_file_cannot_be_changed(place: Place, fs: FileSy
     assert "-o staging=FOLDER" in host.log_text()
 
 
+def test_only_its_creator_reads_a_file_that_is_being_streamed(place: Place, fs: FileSystem, host: Host) -> None:
+    """That stores it, which must neither replace an old version nor happen whenever another program looks."""
+    fs.write_bytes(f"{place.path}/old", b"old")
+    with (place.plain / "new").open("w+b", buffering=0) as new, (place.plain / "old").open("w+b", buffering=0) as old:
+        for file in (new, old):
+            file.write(LARGE)
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert "busy" in host.run(f"cat {place.for_commands}/new 2>&1 > /dev/null || true")
+        with fails(errno.EBUSY):
+            os.pread(old.fileno(), 100, 5)
+        assert fs.read_bytes(f"{place.path}/old") == b"old"
+        assert os.pread(new.fileno(), 100, 5) == LARGE[5:105]
+        new.write(b"more")
+    assert fs.read_bytes(f"{place.path}/new") == LARGE + b"more"
+
+
+def test_a_new_file_keeps_its_name_when_it_is_emptied(place: Place, fs: FileSystem) -> None:
+    with (place.plain / "f").open("wb", buffering=0) as file:
+        file.write(LARGE)
+        file.truncate(0)
+        os.pwrite(file.fileno(), b"again", 0)
+        assert names_in(place.plain) == ["f"]
+    assert fs.read_bytes(f"{place.path}/f") == b"again"
+
+
+@pytest.mark.parametrize(("mode", "content"), [("ab", b"more"), ("wb", b"new"), ("wb", LARGE)], ids=["a", "w", "large"])
+def test_close_keeps_what_another_client_has_set(place: Place, fs: FileSystem, mode: str, content: bytes) -> None:
+    """A file that was made private became readable again."""
+    path = f"{place.path}/f"
+    fs.write_bytes(path, b"old", mode=0o644, xattr={"user.both": b"old", "user.theirs": b"old"})
+    with (place.plain / "f").open(mode, buffering=0) as file:
+        file.write(content)
+        os.setxattr(file.fileno(), "user.both", b"mine")
+        fs.set_attribute(path, mode=0o600, xattr={"user.both": b"theirs", "user.theirs": b"new", "user.added": b"new"})
+    status = fs.get_status(path)
+    assert (status.mode, status.xattr) == (0o600, {"user.both": b"mine", "user.theirs": b"new", "user.added": b"new"})
+
+
 def test_a_reader_gets_no_old_bytes_after_a_failed_rewrite(place: Place, fs: FileSystem) -> None:
     """It may have read new ones from the page cache."""
     fs.write_bytes(f"{place.path}/f", b"old")

@@ -80,27 +80,31 @@ def test_rsync_copies_a_second_time_only_what_has_changed(run: mounted.Run) -> N
 
 @needs("git")
 def test_git_clones_and_commits(run: mounted.Run) -> None:
+    """Git reads a pack before it closes it; this one does not fit into the mount's memory."""
     output = run("""
         git config --global user.name Test; git config --global user.email test@example.org
-        mkdir origin; cp -r source/0/0 source/link origin; git init -q origin; git -C origin add .
-        git -C origin commit -qm first
+        mkdir origin; cp -r source/0/0 source/link origin; git init -q origin; cd origin
+        for n in 1 2 3 4; do head -c 3000000 /dev/urandom > $n; done; git add .; git commit -qm first
+        for n in 1 2 3 4; do echo more >> $n; done; git commit -qam deltas; git gc -q; cd ..
         git clone -q --template= file://$PWD/origin $A/clone
         cd $A/clone; echo new > new; git add new; git commit -qm second
         cd $B/clone; git fsck --strict; git status --porcelain; git log --format=%s
     """)
-    assert output == "second\nfirst\n"
+    assert output == "second\ndeltas\nfirst\n"
 
 
 @needs("sqlite3")
 def test_sqlite_reads_a_large_database_and_changes_a_small_one(run: mounted.Run) -> None:
+    """A refused change of the large one must not leave a journal that no one can roll back."""
     output = run("""
         sqlite3 large.db "create table t as select value as n, randomblob(500) as b from generate_series(1, 20000)"
         cp large.db $A/
+        sqlite3 $A/large.db "insert into t values (1, 2)" 2> /dev/null || echo refused
         sqlite3 -readonly $B/large.db "pragma integrity_check; select sum(n) from t"
         sqlite3 $A/small.db "create table t (n); insert into t values (1), (2); update t set n = n * 10"
         sqlite3 $B/small.db "select sum(n) from t"
     """)
-    assert output.split() == ["ok", "200010000", "30"]
+    assert output.split() == ["refused", "ok", "200010000", "30"]
 
 
 @needs("vim")

@@ -91,6 +91,15 @@ class Attributes(Struct, gc=False):
         if mode & stat.S_ISVTX and self.kind == stat.S_IFDIR:
             self.xattr[STICKY] = b"1"
 
+    def merge(self, before: Attributes, theirs: Attributes) -> None:
+        """Take what another client has changed since `before`, unless it was changed here, too; but not the times."""
+        for name in ("mode", "owner", "group"):
+            if getattr(self, name) == getattr(before, name):
+                setattr(self, name, getattr(theirs, name))
+        names = {*before.xattr, *theirs.xattr} - {MTIME}
+        taken = {name: theirs.xattr.get(name) for name in names if self.xattr.get(name) == before.xattr.get(name)}
+        self.xattr = {name: value for name, value in {**self.xattr, **taken}.items() if value is not None}
+
     def mtime_value(self, modified_ns: int) -> bytes:
         """Return the value of `MTIME` for a time."""
         return (f"{modified_ns}@{self.modified_ms}" if self.kind == stat.S_IFDIR else str(modified_ns)).encode()

@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 # Read-ahead and releases. Every other request has a thread waiting for it, which bounds their number.
 BACKGROUND_REQUESTS_MAX = 64
 KILLED_CHECK_S = 0.2
-_CANCELLABLE = frozenset({Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READDIRPLUS, Op.STATFS, Op.ACCESS, Op.GETXATTR})
+_CANCELLABLE = frozenset({Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READ, Op.READDIRPLUS, Op.STATFS, Op.ACCESS, Op.GETXATTR})
 
 Handler = Callable[[Request], Awaitable[bytes]]
 

@@ -7,11 +7,13 @@ Rule 3: a change that fails discards everything since the last commit, and all l
         with a part missing is never stored.
 Rule 4: a draft can be changed after a commit. It then starts from a copy of what was committed.
 Rule 5: changes to a copy are refused if the path no longer has the original: they would undo another client's work.
+        For the same reason, a new version gets the attributes that another client has set meanwhile.
 """
 
 from __future__ import annotations
 
 import asyncio
+import copy
 import errno
 import logging
 import time
@@ -59,6 +61,8 @@ class Draft:
         self._budget = budget
         self._created = created
         self._content: Content | None = None  # None: that of the cluster's version
+        self._is_new = created is not None  # no version of it was stored yet
+        self._unchanged = copy.copy(node.attributes)  # before the first change since the last commit
         self._has_committed = False
         self._is_copy = False
         self._failure: int | None = None
@@ -67,6 +71,11 @@ class Draft:
         self.is_closed_in_doubt = False  # no change since a close that may have been the last one
         if created is not None:
             self._content, node.is_dirty = InMemory(budget), True
+
+    @property
+    def is_new_stream(self) -> bool:
+        """Whether a commit would make it readable, and would replace no older version."""
+        return self._is_new and isinstance(self._content, Streamed) and not self._node.is_deleted
 
     async def read(self, offset: int, count: int) -> bytes | None:
         """Return bytes of the draft; None if the cluster has them."""
@@ -87,6 +96,8 @@ class Draft:
 
         async def write() -> None:
             self._node.is_dirty |= is_mapped
+            if await self._is_stored_already(offset, data):
+                return
             content = await self._content_for(offset, offset + len(data))
             self._node.is_dirty = True  # also if only a part is written
             await content.write(offset, data)
@@ -99,8 +110,11 @@ class Draft:
 
         async def truncate() -> None:
             if size_bytes == 0:
+                was_new_stream = self.is_new_stream
                 await self._replace_content(InMemory(self._budget))
                 self._is_copy = False
+                if was_new_stream:  # its name has gone with its writer
+                    self._created = await self._writer()
             elif size_bytes == self._node.attributes.size_bytes:
                 return
             else:
@@ -143,6 +157,8 @@ class Draft:
     async def _change(self, change: Callable[[], Awaitable[None]]) -> None:
         async with self.lock:
             self._check()
+            if not self._node.is_dirty:
+                self._unchanged = copy.copy(self._node.attributes)
             try:
                 await change()
             except Exception as error:
@@ -160,6 +176,21 @@ class Draft:
     def _check(self) -> None:
         if self._failure is not None:
             raise Refused(self._failure)
+
+    async def _is_stored_already(self, offset: int, data: bytes | memoryview) -> bool:
+        """Return whether a file that is too large to be changed has exactly these bytes there.
+
+        After a refused write, a database writes the old pages back. If that failed too, it could not be read any more.
+        """
+        size = self._node.attributes.size_bytes
+        can_change = self._content is not None or self._tree.options.staging or self._budget.allows(0, size)
+        if can_change or self._node.is_dirty or offset + len(data) > size:
+            return False
+        reading = Reading(self._tree, self._node)
+        try:
+            return await reading.read(offset, len(data)) == data
+        finally:
+            await reading.close()
 
     def _changed(self, size_bytes: int) -> None:
         facts = self._node.attributes
@@ -247,16 +278,18 @@ class Draft:
         if not node.is_dirty or node.is_deleted or content is None:
             return
         path, size = self._tree.nodes.path(node), node.attributes.size_bytes
-        if self._is_copy:
+        if not self._is_new:
             found = await self._tree.status(path)
-            if found is None or found.file_id != node.attributes.file_id:
+            if found is not None and found.file_id == node.attributes.file_id:
+                node.attributes.merge(self._unchanged, Attributes.of(found))
+            elif self._is_copy:
                 raise stale(f"{path} was replaced, renamed or deleted by another client while it was open.")
         if isinstance(content, Streamed):
             begun = await content.complete(size)
             self._content = None
         else:
             begun = await self._upload(content, size)
-        self._has_committed = self._is_copy = True
+        self._has_committed, self._is_copy, self._is_new = True, True, False
         status = await self._tree.status(path)
         if status is not None and status.file_id == begun.file_id:
             stored = Attributes.of(status)

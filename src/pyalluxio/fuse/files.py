@@ -83,9 +83,11 @@ class Files:
 
     async def read(self, handle_id: int, offset: int, count: int) -> bytes:
         """Return `count` bytes, fewer only at the end of the file."""
-        node, reading, _, _ = self._handles[handle_id]
+        node, reading, _, _ = handle = self._handles[handle_id]
         async with self._tree.gate.using(node):
             draft = self._drafts.get(node)
+            if draft is not None and draft.is_new_stream and self._belongs_to_writer(handle):
+                await draft.commit()  # git reads a pack before it closes it
             data = None if draft is None else await draft.read(offset, count)
             return await reading.read(offset, count) if data is None else data
 
@@ -224,6 +226,11 @@ class Files:
             await self._drop_unused_draft(node)
             self._tree.nodes.forget(node.id, 0)
             await reading.close()
+
+    def _belongs_to_writer(self, handle: Handle) -> bool:
+        """Return whether a handle writes its file, or was opened by a thread that does."""
+        writers = (one for one in self._handles.values() if one.node is handle.node and one.draft is not None)
+        return any(one is handle or one.opener_pid == handle.opener_pid != 0 for one in writers)
 
     def _has_writers(self, node: Node) -> bool:
         return node in self._drafts and self._drafts[node].writers > 0

@@ -185,7 +185,12 @@ class Names:
             try:
                 await changes.change_owner(self._tree, path, attributes, *self._names_of(caller))
             except Refused:
-                once(log, logging.WARNING, "New files keep the mount's user as owner: only a superuser can change it.")
+                once(
+                    log,
+                    logging.WARNING,
+                    "New files keep the mount's user as owner. To change that, it has to be the cluster's superuser, "
+                    "and the under storage has to know the names of the other users.",
+                )
         return self._added(parent, name, attributes)
 
     def _is_for_another_user(self, caller: Request) -> bool:
