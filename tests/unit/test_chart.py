@@ -221,6 +221,13 @@ def test_workers_with_a_folder_of_the_node_stay_apart_despite_own_rules() -> Non
         ({"master": {"resources": {"requests": {"memory": "8Gi"}}}}, "is 8Gi, more than the limit of 4Gi"),
         ({"worker": {"livenessProbe": {"successThreshold": 2}}}, "worker.livenessProbe.successThreshold has to be 1"),
         ({"secrets": {"master": {"a": "tls", "b": "tls"}}}, "secrets.master has a folder twice"),
+        (
+            {**tier(path="/a/root"), "mounts": [{"name": "a", "path": "/a"}]},
+            "/a/root in tieredstore.levels is inside /a in `mounts`",
+        ),
+        ({"journal": {"folder": "/a/j"}, "mounts": [{"name": "a", "path": "/a"}]}, "journal.folder is inside /a"),
+        ({"journal": {"folder": "/opt/alluxio"}}, "would hide the program"),
+        ({"master": {"ports": {"rpc": 19999}}}, "master.ports has a number twice"),
         (tier(path="/tmp"), "/tmp in tieredstore.levels is used by another volume"),
     ],
     ids=lambda value: value[:40] if isinstance(value, str) else "",

@@ -78,6 +78,12 @@ tieredstore.levels[{{ $level }}].name is not supported, because each worker gets
 {{- if has (clean .path) $paths }}
 The path {{ .path }} in tieredstore.levels is used by another volume. Choose another one.
 {{- end }}
+{{- $directory := print (clean .path) "/" }}
+{{- range $.Values.mounts }}
+{{- if and (hasPrefix (print (clean .path) "/") $directory) (ne (print (clean .path) "/") $directory) }}
+The path {{ clean $directory }} in tieredstore.levels is inside {{ .path }} in `mounts`, and would hide a part of it. Choose another one.
+{{- end }}
+{{- end }}
 {{- $paths = append $paths (clean .path) }}
 {{- end }}
 {{- with dig "limits" "memory" "" (.Values.worker.resources | default dict) }}
@@ -93,6 +99,11 @@ worker.resources.limits.memory is {{ . }}, but a worker needs {{ $neededMi }}Mi:
 {{- if regexMatch "[:@][^/]*$" .Values.image }}
 image is {{ .Values.image }}, which includes a tag or a digest. Put that into imageTag, as TAG or TAG@sha256:DIGEST.
 {{- end }}
+{{- range .Values.mounts }}
+{{- if hasPrefix (print (clean .path) "/") (clean $.Values.journal.folder) }}
+journal.folder is inside {{ .path }} in `mounts`, and would hide a part of it. Choose another one.
+{{- end }}
+{{- end }}
 {{- $claims := list }}
 {{- $paths := list "/tmp" "/etc/alluxio" "/var/lib/alluxio" }}
 {{- range append (.Values.mounts | default list) (dict "name" "" "path" .Values.journal.folder) }}
@@ -102,11 +113,19 @@ The claim {{ .name }} is in `mounts` twice, so the pods would not start. Mount i
 {{- if has (clean .path) $paths }}
 The path {{ .path }} in `mounts` or journal.folder is used by another volume. Choose another one.
 {{- end }}
+{{- if hasPrefix (print (trimSuffix "/" (clean .path)) "/") "/opt/alluxio/" }}
+The path {{ .path }} in `mounts` or journal.folder would hide the program in /opt/alluxio. Choose another one.
+{{- end }}
 {{- $claims = append $claims .name }}
 {{- $paths = append $paths (clean .path) }}
 {{- end }}
 {{- range $role := list "master" "worker" "proxy" }}
 {{- $own := get $.Values $role }}
+{{- $ports := list }}
+{{- range $own.ports }}{{ $ports = append $ports (int .) }}{{ end }}
+{{- if ne (len $ports) (len (uniq $ports)) }}
+{{ $role }}.ports has a number twice. Give each port its own.
+{{- end }}
 {{- $resources := $own.resources | default dict }}
 {{- $request := get ($resources.requests | default dict) "memory" }}
 {{- $limit := get ($resources.limits | default dict) "memory" }}
