@@ -262,7 +262,7 @@ class FileSystem:
     read_many = _iterating(AsyncFileSystem.read_many, AsyncFileSystem._content_pages)
 
     def write_many(
-        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any
+        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 64, **wanted: Any
     ) -> None:
         """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
 

@@ -140,7 +140,7 @@ class AsyncFileSystem(PathCalls):
         return trees.read_many(self, paths, parallel, read_type)
 
     async def write_many(
-        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 32, **wanted: Any
+        self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 64, **wanted: Any
     ) -> None:
         """Create files from pairs of path and content, `parallel` at a time; the options are those of `create_file`.
 
