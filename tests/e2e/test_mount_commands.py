@@ -7,6 +7,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -120,6 +121,30 @@ def test_a_program_that_waits_for_a_worker_can_be_killed(host: Host, cluster: Cl
     finally:
         cluster.worker.start()
     assert (mount.here / "data/hello").read_text() == "hello\n"
+
+
+def test_a_reader_that_is_killed_leaves_the_file_to_its_writer(host: Host, cluster: Cluster, fs: FileSystem) -> None:
+    """Its read stores the file, which takes long while the master is away."""
+    mount, content = host.mount("direct_io"), os.urandom(10 << 20)
+    with (mount.here / "data/pack").open("w+b", buffering=0) as file:
+        file.write(content)
+        read = f"import os; print(flush=True); os.pread({file.fileno()}, 10, 0)"
+        os.kill(cluster.master.pid, signal.SIGSTOP)
+        try:
+            with subprocess.Popen(
+                [sys.executable, "-c", read], pass_fds=[file.fileno()], stdout=subprocess.PIPE
+            ) as child:
+                assert child.stdout is not None and child.stdout.readline()
+                wchan = Path(f"/proc/{child.pid}/wchan")
+                wait_until(lambda: "request" in wchan.read_text() or "fuse" in wchan.read_text(), what="the request")
+                os.getxattr(mount.here, PID_ATTRIBUTE)  # answered after the mount has read the first
+                child.terminate()
+                # It closes its descriptors only after the read has ended.
+                wait_until(lambda: not list(Path(f"/proc/{child.pid}/fd").iterdir()), what="the end of the read")
+                os.kill(cluster.master.pid, signal.SIGCONT)
+        finally:
+            os.kill(cluster.master.pid, signal.SIGCONT)
+    assert fs.read_bytes("/data/pack") == content
 
 
 def test_a_line_of_fstab_is_mounted_once_and_plain_umount_ends_the_process(host: Host, cluster: Cluster) -> None:

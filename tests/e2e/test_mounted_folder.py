@@ -268,6 +268,15 @@ def test_close_keeps_what_another_client_has_set(place: Place, fs: FileSystem, m
     assert (status.mode, status.xattr) == (0o600, {"user.both": b"mine", "user.theirs": b"new", "user.added": b"new"})
 
 
+def test_the_later_of_two_modes_stays(place: Place, fs: FileSystem) -> None:
+    fs.write_bytes(f"{place.path}/f", b"old", mode=0o600)
+    with (place.plain / "f").open("ab", buffering=0) as file:
+        file.write(b"more")
+        fs.set_attribute(f"{place.path}/f", mode=0o666)
+        os.fchmod(file.fileno(), 0o600)
+    assert fs.get_status(f"{place.path}/f").mode == 0o600
+
+
 def test_a_reader_gets_no_old_bytes_after_a_failed_rewrite(place: Place, fs: FileSystem) -> None:
     """It may have read new ones from the page cache."""
     fs.write_bytes(f"{place.path}/f", b"old")

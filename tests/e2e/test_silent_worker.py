@@ -74,7 +74,7 @@ async def until_asked(fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch, time
     await until(lambda: sum("does not answer" in reason for reason in reasons) >= times, WITHIN_S)
 
 
-@pytest.mark.parametrize("data", [SMALL, LARGE], ids=["small", "large"])
+@pytest.mark.parametrize("data", [b"", SMALL, LARGE[:300_000], LARGE], ids=["empty", "small", "buffered", "large"])
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "CACHE_THROUGH"])
 async def test_a_write_goes_on_with_the_other_worker(
     served: Cluster, fs: AsyncFileSystem, write_type: str, data: bytes
@@ -151,6 +151,22 @@ async def test_a_file_that_it_may_be_publishing_is_not_written_again(
         await until_asked(fs, monkeypatch, 2)
     await writing
     assert (len(calls), (served.ufs / "p").read_bytes()) == (1, SMALL)
+
+
+async def test_it_is_the_last_resort_when_the_other_worker_fails(
+    served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It may have woken up since it was last asked."""
+    monkeypatch.setattr(silent_workers.SilentWorkers, "_ask_again", lambda *_: None)
+    with paused(served):
+        await fs.write_bytes("/before", SMALL, policy=FirstWorker(served))
+    served.workers[1].kill()
+    try:
+        async with await fs.create_file("/after", write_type="MUST_CACHE") as file:
+            await file.write(SMALL)
+        assert await is_on_first(served, fs, "/after")
+    finally:
+        served.workers[1].start()
 
 
 async def test_a_caller_that_gives_up_gets_its_own_error(served: Cluster, fs: AsyncFileSystem) -> None:

@@ -228,6 +228,7 @@ def test_workers_with_a_folder_of_the_node_stay_apart_despite_own_rules() -> Non
         ({"journal": {"folder": "/a/j"}, "mounts": [{"name": "a", "path": "/a"}]}, "journal.folder is inside /a"),
         ({"journal": {"folder": "/opt/alluxio"}}, "would hide the program"),
         ({"master": {"ports": {"rpc": 19999}}}, "master.ports has a number twice"),
+        (tier(path="/opt"), "/opt in tieredstore.levels would hide the program"),
         (tier(path="/tmp"), "/tmp in tieredstore.levels is used by another volume"),
     ],
     ids=lambda value: value[:40] if isinstance(value, str) else "",

@@ -128,8 +128,11 @@ class RemoteWriter:
 
     async def flush(self) -> None:
         """Wait until the worker has written everything sent so far."""
-        if self.position == 0:
-            return
+        if self.position:
+            await self.confirm()
+
+    async def confirm(self) -> None:
+        """Flush, and wait for the worker's answer also if nothing was sent."""
         command = block_worker_pb2.WriteRequestCommand()
         command.CopyFrom(self._command)
         command.offset, command.flush = self.position, True

@@ -152,9 +152,9 @@ class Context:
             self._workers_known_at_s = now
         return self.workers_known
 
-    async def answering_workers(self, *, fresh: bool = False) -> list[WorkerInfo]:
-        """Return those of `workers` that should get new work."""
-        return self.silent.left_out(await self.workers(fresh=fresh))
+    async def answering_workers(self, failed: Collection[WorkerAddress], *, fresh: bool = False) -> list[WorkerInfo]:
+        """Return those of `workers` that should get new work from a file for which some have failed."""
+        return self.silent.left_out(await self.workers(fresh=fresh), failed)
 
     def _counting(self, live: list[WorkerInfo]) -> list[WorkerInfo]:
         if not self._only_workers:

@@ -563,7 +563,7 @@ class AsyncFileReader:
         if self._context.clock() - self._status_at_s > settings.status_expires_s:
             await self._refresh()
             block, _ = self._block_at(block.offset)
-        workers = await self._context.answering_workers()
+        workers = await self._context.answering_workers(self._failed)
         return source_for_block(self.version, block, workers, settings.locality, settings.ufs_read_policy, self._failed)
 
     def _waiting(self, source: Source, block: BlockInfo) -> AbstractContextManager[None]:

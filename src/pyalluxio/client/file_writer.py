@@ -96,6 +96,10 @@ class _OnWorker:
     async def flush(self) -> None:
         await self._watched(self._writer.flush(), self._limits.flush_timeout_s)
 
+    async def confirm(self) -> None:
+        assert isinstance(self._writer, RemoteWriter)
+        await self._watched(self._writer.confirm(), self._limits.flush_timeout_s)
+
     async def close(self) -> None:
         await self._watched(self._writer.close(), self._limits.close_timeout_s)
 
@@ -430,7 +434,7 @@ class AsyncFileWriter:
         """Open a block on a worker, on another one when the first cannot."""
         last: AlluxioError | None = None
         while True:
-            workers = await self._context.answering_workers(fresh=last is not None)
+            workers = await self._context.answering_workers(self._failed, fresh=last is not None)
             try:
                 address = worker_for_block(
                     workers, self._block_size, self._settings.locality, self._policy, self._failed | used
@@ -499,7 +503,7 @@ class AsyncFileWriter:
         self._failed &= self._avoided  # one that could not cache a block, as when it is full, may store the file
         pauses_s = iter(RESTART_PAUSES_S)
         while self._ufs is None:
-            workers = await self._context.answering_workers(fresh=last is not None)
+            workers = await self._context.answering_workers(self._failed, fresh=last is not None)
             try:
                 address = worker_for_block(workers, 0, self._settings.locality, self._policy, self._failed)
             except AlluxioError as error:
@@ -599,6 +603,8 @@ class AsyncFileWriter:
             assert self._to_ufs is not None
             await self._to_ufs.write(memoryview(self._whole))
         assert self._ufs is not None and self._to_ufs is not None
+        if self.can_start_over and len(self._context.workers_known) > 1:
+            await self._to_ufs.confirm()  # the last moment at which a silent worker can be left
         self._may_be_stored = True
         await self._to_ufs.close()
         return self._ufs.content_hash

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from pyalluxio.client.quiet_task import quiet_task
@@ -25,8 +25,8 @@ VERSIONS = "alluxio.grpc.version.ServiceVersionClientService"
 ASK_AFTER_S = 5.0
 ANSWERS_WITHIN_S = 5.0
 REPORT_BUSY_AFTER_S = 30.0
-# A client that was idle for this long starts without suspicion.
-SILENT_FOR_S = 60.0
+# A client that was idle for this long stops asking, and starts without suspicion.
+IDLE_S = 60.0
 SUBSTITUTES_ASKED_MAX = 3
 
 # Whether another worker can do a step instead of the one that it waits for.
@@ -49,19 +49,17 @@ class SilentWorkers:
         self._context = context
         # gRPC would reuse the connection of the step, where the question could be stuck behind its data.
         self._options = options._replace(extra=(*options.extra, ("grpc.use_local_subchannel_pool", 1)))
-        self._found_at_s: dict[WorkerAddress, float] = {}
+        self._silent: dict[WorkerAddress, asyncio.TimerHandle] = {}  # each with the timer of the next question
+        self._needed_at_s = context.clock()
         self._questions: dict[WorkerAddress, asyncio.Future[bool]] = {}
 
-    def left_out(self, workers: list[WorkerInfo]) -> list[WorkerInfo]:
-        """Return the workers without the silent ones, unless all are silent; those are asked again meanwhile."""
-        if not self._found_at_s:
+    def left_out(self, workers: list[WorkerInfo], failed: Collection[WorkerAddress]) -> list[WorkerInfo]:
+        """Return the workers without the silent ones, unless all others have failed."""
+        if not self._silent:
             return workers
-        now_s = self._context.clock()
-        self._found_at_s = {one: at_s for one, at_s in self._found_at_s.items() if now_s - at_s < SILENT_FOR_S}
-        for worker in workers:
-            if now_s - self._found_at_s.get(worker.address, now_s) >= ASK_AFTER_S:
-                self._question(worker.address)
-        return [worker for worker in workers if worker.address not in self._found_at_s] or workers
+        self._needed_at_s = self._context.clock()
+        others = [worker for worker in workers if worker.address not in self._silent]
+        return others if any(worker.address not in failed for worker in others) else workers
 
     @contextlib.contextmanager
     def waiting(
@@ -104,6 +102,8 @@ class SilentWorkers:
         for question in questions:
             question.cancel()
         await asyncio.gather(*questions, return_exceptions=True)
+        for address in list(self._silent):
+            self._forget(address)
 
     async def _until_replaceable(
         self, path: str, address: WorkerAddress, timeout_s: float, can_take_over: CanTakeOver | None
@@ -112,6 +112,7 @@ class SilentWorkers:
         context = self._context
         began_s = context.clock() - ASK_AFTER_S
         while True:
+            self._needed_at_s = context.clock()
             answers = await asyncio.shield(self._question(address))
             waited_s = context.clock() - began_s
             if not answers:
@@ -124,7 +125,7 @@ class SilentWorkers:
             await asyncio.sleep(ASK_AFTER_S)
 
     def _substitutes(self, can_take_over: CanTakeOver) -> list[WorkerAddress]:
-        others = (worker.address for worker in self._context.workers_known if worker.address not in self._found_at_s)
+        others = (worker.address for worker in self._context.workers_known if worker.address not in self._silent)
         return list(filter(can_take_over, others))[:SUBSTITUTES_ASKED_MAX]
 
     async def _any_answers(self, addresses: Sequence[WorkerAddress]) -> bool:
@@ -151,9 +152,21 @@ class SilentWorkers:
             await channel.unary(method(VERSIONS, "getServiceVersion"), request, ANSWERS_WITHIN_S, authenticated=False)
         except AlluxioError as error:
             if error.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED):
-                self._found_at_s[address] = self._context.clock()
+                self._forget(address)
+                self._silent[address] = asyncio.get_running_loop().call_later(ASK_AFTER_S, self._ask_again, address)
                 return False
         finally:
             await channel.close()
-        self._found_at_s.pop(address, None)
+        self._forget(address)
         return True
+
+    def _ask_again(self, address: WorkerAddress) -> None:
+        is_listed = any(worker.address == address for worker in self._context.workers_known)
+        if is_listed and self._context.clock() - self._needed_at_s < IDLE_S:
+            self._question(address)
+        else:
+            self._forget(address)
+
+    def _forget(self, address: WorkerAddress) -> None:
+        if (timer := self._silent.pop(address, None)) is not None:
+            timer.cancel()

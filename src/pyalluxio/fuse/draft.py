@@ -62,7 +62,7 @@ class Draft:
         self._created = created
         self._content: Content | None = None  # None: that of the cluster's version
         self._is_new = created is not None  # no version of it was stored yet
-        self._unchanged = copy.copy(node.attributes)  # before the first change since the last commit
+        self._unchanged = copy.copy(node.attributes)  # of the stored version, as last seen
         self._has_committed = False
         self._is_copy = False
         self._failure: int | None = None
@@ -128,6 +128,17 @@ class Draft:
     async def commit(self) -> None:
         """Store the changes as a complete file. Raises the error that discarded them, if one did."""
         await self._change(self._commit)
+
+    async def merge_attributes(self) -> bool:
+        """Take over what other clients have set on the stored version; return whether it is there. Needs the lock."""
+        node = self._node
+        path = self._tree.nodes.find_path(node)
+        found = None if self._is_new or path is None else await self._tree.status(path)
+        if found is None or found.file_id != node.attributes.file_id:
+            return False
+        before, self._unchanged = self._unchanged, Attributes.of(found)
+        node.attributes.merge(before, self._unchanged)
+        return True
 
     async def keep_here(self) -> None:
         """Fetch the content of a file that is about to be deleted, if it is small, or staged and open for writing."""
@@ -278,12 +289,8 @@ class Draft:
         if not node.is_dirty or node.is_deleted or content is None:
             return
         path, size = self._tree.nodes.path(node), node.attributes.size_bytes
-        if not self._is_new:
-            found = await self._tree.status(path)
-            if found is not None and found.file_id == node.attributes.file_id:
-                node.attributes.merge(self._unchanged, Attributes.of(found))
-            elif self._is_copy:
-                raise stale(f"{path} was replaced, renamed or deleted by another client while it was open.")
+        if not await self.merge_attributes() and self._is_copy:
+            raise stale(f"{path} was replaced, renamed or deleted by another client while it was open.")
         if isinstance(content, Streamed):
             begun = await content.complete(size)
             self._content = None

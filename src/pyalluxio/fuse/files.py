@@ -21,6 +21,7 @@ from typing import NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client.file_reader import AsyncFileReader
 from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fuse import callers
@@ -84,10 +85,11 @@ class Files:
     async def read(self, handle_id: int, offset: int, count: int) -> bytes:
         """Return `count` bytes, fewer only at the end of the file."""
         node, reading, _, _ = handle = self._handles[handle_id]
+        if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
+            # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
+            await asyncio.shield(quiet_task(self.sync(node)))
         async with self._tree.gate.using(node):
             draft = self._drafts.get(node)
-            if draft is not None and draft.is_new_stream and self._belongs_to_writer(handle):
-                await draft.commit()  # git reads a pack before it closes it
             data = None if draft is None else await draft.read(offset, count)
             return await reading.read(offset, count) if data is None else data
 
@@ -142,9 +144,11 @@ class Files:
 
     @contextlib.asynccontextmanager
     async def between_changes(self, node: Node) -> AsyncIterator[None]:
-        """Keep a node from being written or committed meanwhile."""
+        """Keep a node from being written or committed while its attributes are changed."""
         draft = self._drafts.get(node)
         async with contextlib.nullcontext() if draft is None else draft.lock:
+            if draft is not None and node.is_dirty:
+                await draft.merge_attributes()  # first, so that the later change wins
             yield
 
     async def commit_below(self, top: Node) -> None:

@@ -78,7 +78,10 @@ tieredstore.levels[{{ $level }}].name is not supported, because each worker gets
 {{- if has (clean .path) $paths }}
 The path {{ .path }} in tieredstore.levels is used by another volume. Choose another one.
 {{- end }}
-{{- $directory := print (clean .path) "/" }}
+{{- $directory := print (trimSuffix "/" (clean .path)) "/" }}
+{{- if hasPrefix $directory "/opt/alluxio/" }}
+The path {{ .path }} in tieredstore.levels would hide the program in /opt/alluxio. Choose another one.
+{{- end }}
 {{- range $.Values.mounts }}
 {{- if and (hasPrefix (print (clean .path) "/") $directory) (ne (print (clean .path) "/") $directory) }}
 The path {{ clean $directory }} in tieredstore.levels is inside {{ .path }} in `mounts`, and would hide a part of it. Choose another one.
