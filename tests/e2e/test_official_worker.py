@@ -68,6 +68,14 @@ def test_official_client_writes(
         fs.delete(path)
 
 
+@pytest.mark.parametrize("content", [b"", b"small"])
+def test_small_files_are_written_through_by_streams(crossed: Cluster, content: bytes) -> None:
+    """This worker has no calls for them, and is asked for a sign of life even before the first byte."""
+    with crossed.file_system() as fs:
+        fs.write_bytes(f"/small-{len(content)}", content, write_type="CACHE_THROUGH")
+    assert (crossed.ufs / f"small-{len(content)}").read_bytes() == content
+
+
 @pytest.mark.parametrize("write_type", WRITE_TYPES)
 def test_python_client_writes(
     crossed: Cluster, shells: OfficialShells, local_files: dict[str, Path], tmp_path: Path, write_type: str

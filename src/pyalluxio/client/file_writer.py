@@ -603,7 +603,7 @@ class AsyncFileWriter:
             assert self._to_ufs is not None
             await self._to_ufs.write(memoryview(self._whole))
         assert self._ufs is not None and self._to_ufs is not None
-        if self.can_start_over and len(self._context.workers_known) > 1:
+        if self.can_start_over:
             await self._to_ufs.confirm()  # the last moment at which a silent worker can be left
         self._may_be_stored = True
         await self._to_ufs.close()
