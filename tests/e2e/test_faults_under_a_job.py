@@ -192,8 +192,11 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Story]:
         cached = "-Dalluxio.user.file.writetype.default=MUST_CACHE"
         cluster.alluxio(f"fs mkdir {cached} {' '.join(f'/h/{key}' for key in recorded.keys)}")
         stored = "-Dalluxio.user.file.writetype.default=CACHE_THROUGH"
+        here = (
+            "-Dalluxio.user.file.copyfromlocal.block.location.policy.class=alluxio.client.block.policy.LocalFirstPolicy"
+        )
         for name in ("README.md", "LICENSE", "bin/alluxio"):
-            cluster.alluxio(f"fs copyFromLocal {stored} {name} /of_others/{Path(name).name}", at="w2")
+            cluster.alluxio(f"fs copyFromLocal {stored} {here} {name} /of_others/{Path(name).name}", at="w2")
         seed = random.getrandbits(31)
         print(f"seed {seed}")
         inside = network["c"].network_only(folder)
