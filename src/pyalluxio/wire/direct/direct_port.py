@@ -15,6 +15,8 @@ import inspect
 import logging
 import secrets
 from collections.abc import Awaitable, Sequence
+from contextlib import closing
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import DecodeError
@@ -35,6 +37,7 @@ from pyalluxio.wire.direct import call_frames
 from pyalluxio.wire.direct.call_frames import FrameReader, frame
 from pyalluxio.wire.direct.frame_socket import FrameSocket
 from pyalluxio.wire.engine import Fatal, ServerOptions
+from pyalluxio.wire.free_port import must_choose_again
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.handlers import Call, Handler, ended_by_server, serialize
 from pyalluxio.wire.sasl import Identity
@@ -78,8 +81,11 @@ class DirectPort:
 
     async def start(self, host: str, port: int) -> int:
         """Listen, and return the port; 0 takes any free one. Raises OSError."""
-        loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: _Link(self), host.strip("[]"), port)
+        listen = partial(asyncio.get_running_loop().create_server, lambda: _Link(self), host.strip("[]"), port)
+        self._server = await listen()
+        if any(must_choose_again(port, each.getsockname()[1]) for each in self._server.sockets):
+            with closing(self._server):
+                self._server = await listen()
         return int(self._server.sockets[0].getsockname()[1])
 
     async def stop(self, grace_s: float) -> None:

@@ -29,6 +29,7 @@ from pyalluxio.journal.transport.direct.append_codec import VERSION
 from pyalluxio.journal.transport.direct.links import LENGTH_BYTES, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
+from pyalluxio.wire.free_port import must_choose_again
 from pyalluxio.wire.tls import Tls, client_context, server_context
 
 log = logging.getLogger(__name__)
@@ -104,8 +105,12 @@ class Listener:
 
     def start(self, host: str, port: int) -> None:
         """Open the port, 0: a free one. If it is taken, peers use gRPC."""
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
         try:
-            self._socket = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+            self._socket = socket.create_server((host, port), family=family)
+            if must_choose_again(port, self._socket.getsockname()[1]):
+                with self._socket:
+                    self._socket = socket.create_server((host, port), family=family)
         except (OSError, OverflowError) as error:
             log.warning("Cannot listen on %s:%d (%s), so commits take longer. Change %s.", host, port, error, PORT)
             return
