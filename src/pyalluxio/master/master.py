@@ -258,7 +258,7 @@ class Master:
         )
         self.given_up_files = GivenUpFiles(self.file_system)
         self.restore = Restore(conf, store, self.pipeline, user)
-        self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy)
+        self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
         self._tasks: set[asyncio.Task[None]] = set()
         self._leading_tasks: set[asyncio.Task[None]] = set()
         self._serving = asyncio.Event()

@@ -12,7 +12,7 @@ from pyalluxio.master.rpc.block_service import BlockMasterClientService
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import ANONYMOUS, Identity
-from tests.unit.master.master_harness import OWNER, Disk, Harness
+from tests.unit.master.master_harness import ASYNC_THROUGH, OWNER, Disk, Harness
 
 CALL = Call(Identity(OWNER, OWNER))
 
@@ -36,7 +36,8 @@ class Fetches:
 
 def drain_of(cluster: Harness) -> tuple[WorkerDrain, Fetches]:
     fetches = Fetches(cluster)
-    return WorkerDrain(cluster.master.file_system, cluster.master.block_master, fetches), fetches
+    master = cluster.master
+    return WorkerDrain(master.file_system, master.block_master, fetches, master.persistence), fetches
 
 
 def client_of(cluster: Harness) -> BlockMasterClientService:
@@ -107,6 +108,24 @@ async def test_what_is_to_be_persisted_anyhow_is_copied_only_when_that_takes_lon
         disk.clock.ms += 31_000
         await one_round(cluster, drain)
         assert len(fetches.made) == 1
+    disk.check()
+
+
+@pytest.mark.parametrize("wait_ms", [3_600_000, None], ids=["in an hour", "never by itself"])
+async def test_the_last_worker_does_not_wait_for_a_late_persistence(wait_ms: int | None) -> None:
+    """Its host is shutting down, and no other worker can take the blocks."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        leaving = await cluster.worker("w1")
+        info = await cluster.cached_file("/f", [leaving], persist_wait_ms=wait_ms, write_type=ASYNC_THROUGH)
+        drain, _ = drain_of(cluster)
+        assert list(await cluster.heartbeat(leaving)) == []
+        await decommission(cluster, "w1")
+        await one_round(cluster, drain)
+        if wait_ms is None:
+            disk.clock.ms += 31_000
+            await one_round(cluster, drain)
+        assert list(await cluster.heartbeat(leaving)) == [info.fileId]
     disk.check()
 
 

@@ -3,8 +3,8 @@
 A block has to be copied if only such workers have it and the under storage does not. A copy that another worker made
 for its readers may be evicted there at any time, until that worker is asked to keep it. Another worker with free space
 fetches a copy, using the call by which clients cache a block, so official workers do it as well. If no worker has
-space, the file is written to the under storage: eviction would only lose other data instead. A file that is about to be
-persisted anyway is left alone for a while.
+space, the file is written to the under storage: eviction would only lose other data instead. A file that waits to be
+persisted anyway becomes due at once, and is left alone for a while.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec import Struct, field
 
@@ -38,6 +38,15 @@ PERSIST_PATIENCE_MS = 30_000
 
 # Makes the worker at the first address fetch a block from the one at the second: block id, length in bytes.
 Copy = Callable[[Any, Any, int, int], Awaitable[None]]
+
+
+class Queue(Protocol):
+    """The files that wait to be persisted."""
+
+    def __contains__(self, file_id: int) -> bool: ...
+
+    def add(self, file_id: int, wait_ms: int = 0) -> None:
+        """Queue a file, or make it due earlier."""
 
 
 class OnlyThere(Struct, frozen=True):
@@ -77,11 +86,13 @@ class Room(Struct):
 class WorkerDrain:
     """Drains the workers that are out of service; `run` while this master leads."""
 
-    def __init__(self, master: FileSystemMaster, blocks: BlockMaster, copy: Copy) -> None:
+    def __init__(self, master: FileSystemMaster, blocks: BlockMaster, copy: Copy, queue: Queue) -> None:
+        self._queue = queue
         self._master = master
         self._blocks = blocks
         self._copy = copy
         self._waits_since_ms: dict[int, int] = {}  # file id -> since when its persistence is waited for
+        self._hurried: set[int] = set()
         self._kept: dict[int, int] = {}  # block id -> the worker that was asked to keep its copy
 
     async def run(self) -> None:
@@ -91,6 +102,7 @@ class WorkerDrain:
             leaving = self._blocks.registry.leaving()
             if not leaving:
                 self._waits_since_ms.clear()
+                self._hurried.clear()
                 self._kept.clear()
                 continue
             try:
@@ -132,6 +144,9 @@ class WorkerDrain:
         if block.persistence_state != TO_BE_PERSISTED:
             return False
         now_ms = self._blocks.clock.now_ms()
+        if block.file_id not in self._hurried and block.file_id in self._queue:
+            self._hurried.add(block.file_id)  # once: after a failure it has to pause
+            self._queue.add(block.file_id)
         return now_ms - self._waits_since_ms.setdefault(block.file_id, now_ms) < PERSIST_PATIENCE_MS
 
     def _only_there(self, worker: Worker) -> Iterator[list[OnlyThere]]:
@@ -162,7 +177,7 @@ class WorkerDrain:
             target = self._blocks.registry.live(target_id)
             await self._copy(target.address.message, worker.address.message, block.block_id, block.length_bytes)
             self._kept[block.block_id] = target_id
-        elif block.file_id not in persisting and block.persistence_state == NOT_PERSISTED:
+        elif block.file_id not in persisting and block.file_id not in self._queue:
             persisting.add(block.file_id)
             await self._master.write(None, lambda context: _persist(context, block.file_id))
 
@@ -176,7 +191,7 @@ def _free_bytes(worker: Worker) -> int:
 def _persist(context: OpContext, file_id: int) -> None:
     """Schedule the persistence of a file that is complete and not in the under storage yet."""
     inode = context.tx.get(INODES, file_id)
-    if inode is None or not inode.completed or inode.persistence_state != NOT_PERSISTED:
+    if inode is None or not inode.completed or inode.persistence_state not in (NOT_PERSISTED, TO_BE_PERSISTED):
         return
     path = inode_tree.path_of(context.tx, inode)
     log.info("%s is written to the under storage: no worker has space for its blocks on a worker to be removed.", path)

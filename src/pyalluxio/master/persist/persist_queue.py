@@ -66,6 +66,9 @@ class PersistQueue:
     def __len__(self) -> int:
         return len(self._tasks)
 
+    def __contains__(self, file_id: int) -> bool:
+        return self._tasks.get(file_id) is not None
+
     def add(self, file_id: int, now_ms: int, wait_ms: int = 0) -> None:
         """Queue a file; one that is queued already keeps its assignment and becomes due no later."""
         task = self._tasks.get(file_id)

@@ -144,6 +144,9 @@ class Persistence:
     def __len__(self) -> int:
         return len(self._queue)
 
+    def __contains__(self, file_id: int) -> bool:
+        return file_id in self._queue
+
     def running(self) -> list[PersistTask]:
         """Return the files that are being written."""
         return self._queue.ordered(self._now_ms())
