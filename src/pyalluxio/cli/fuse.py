@@ -198,12 +198,23 @@ def _log_folder(named: str, *, may_choose: bool) -> Path:
             folders.append(Path(os.environ.get("XDG_STATE_HOME") or Path("~/.local/state").expanduser()) / "pyalluxio")
     for folder in folders:
         try:
-            folder.mkdir(parents=True, exist_ok=True, mode=0o750)
+            _make_log_folder(folder)
         except OSError:
             continue
         if os.access(folder, os.W_OK | os.X_OK):
             return folder.resolve()
     raise FailedPrecondition(f"Cannot write the log in {named}. Choose another folder with -o log=FOLDER.")
+
+
+def _make_log_folder(folder: Path) -> None:
+    """Root makes it for the owner of its parent: that user's servers log there, too, and may start later."""
+    if folder.is_dir():
+        return
+    folder.mkdir(parents=True, exist_ok=True, mode=0o750)
+    if os.geteuid() == 0:
+        above = folder.parent.stat()
+        with contextlib.suppress(OSError):
+            os.chown(folder, above.st_uid, above.st_gid, follow_symlinks=False)
 
 
 def _check_own_folders(folder: str, logs: Path, wanted: MountOptions) -> None:

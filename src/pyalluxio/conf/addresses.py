@@ -154,6 +154,11 @@ def own_host(conf: Configuration) -> str:
     return conf.text_or_none(HOSTNAME) or own_machine(conf)
 
 
+def worker_host(conf: Configuration) -> str:
+    """Return the name by which the worker of this host registers."""
+    return conf.text_or_none("alluxio.worker.hostname") or own_machine(conf)
+
+
 def own_machine(conf: Configuration) -> str:
     """Return the default name of this machine: its host name, or its address if so configured."""
     by_address = conf.boolean("alluxio.network.ip.address.used")

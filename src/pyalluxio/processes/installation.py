@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pyalluxio.conf import is_secret
-from pyalluxio.conf.addresses import own_host, own_machine
+from pyalluxio.conf.addresses import own_host, worker_host
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes import proxy_address
 from pyalluxio.processes.local_process import LocalProcess
@@ -56,7 +56,7 @@ def address_of(role: str, conf: Configuration) -> str:
     host = "127.0.0.1" if port.host in EVERYWHERE else port.host
     if conf.boolean(TLS_ENABLED) and role != "proxy":
         # A certificate has the name by which others know this node.
-        host = own_host(conf) if role == "master" else conf.text_or_none("alluxio.worker.hostname") or own_machine(conf)
+        host = own_host(conf) if role == "master" else worker_host(conf)
     return f"{host}:{port.number}"
 
 

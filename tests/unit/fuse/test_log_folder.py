@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import pwd
 from pathlib import Path
 
@@ -20,3 +21,11 @@ def test_a_user_without_a_home_gets_the_named_folder_or_advice(tmp_path: Path, m
     (tmp_path / "file").touch()
     with pytest.raises(FailedPrecondition, match="-o log=FOLDER"):
         _log_folder(str(tmp_path / "file"), may_choose=True)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_root_leaves_the_folder_to_the_owner_of_the_installation(tmp_path: Path) -> None:
+    """systemd starts the mount beside the servers, which could not write their logs if the mount came first."""
+    os.chown(tmp_path, 54321, 54322)
+    made = _log_folder(str(tmp_path / "logs"), may_choose=False).stat()
+    assert (made.st_uid, made.st_gid) == (54321, 54322)

@@ -73,7 +73,7 @@ def test_the_systemd_unit_protects_the_blocks_of_its_user() -> None:
     (user,) = [line.removeprefix("User=") for line in lines if line.startswith("User=")]
     (before,) = [line for line in lines if line.startswith("ExecStartPre=")]
     assert before.startswith("ExecStartPre=+"), "only root may do it for another user"
-    assert before.endswith(f"loginctl enable-linger {user}")
+    assert before.endswith(f"loginctl enable-linger {user}'")
 
 
 def test_init_validate_reports_it_as_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -43,6 +43,7 @@ def run(invocation: Invocation, role: str) -> NoReturn:
     try:
         sys.exit(serve(invocation, role))  # in order, unlike short commands
     except AlluxioError as error:
+        logging.raiseExceptions = False  # the error may be that the log cannot be written
         logger.error("The %s process ends: %s", role, error)
         ready.failed(str(error), type(error).__name__)
         raise

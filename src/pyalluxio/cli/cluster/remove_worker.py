@@ -32,8 +32,11 @@ addresses_option = click.option(
     "-w", "--wait", default="5m", show_default=True, help="How long to wait until the workers are safe to stop."
 )
 @click.option("-d", "--disable", is_flag=True, help="Keep them out after a restart, too, until `enable-worker`.")
+@click.option("--own", is_flag=True, help="The worker that this host's configuration describes.")
 @click.pass_obj
-def remove_worker(invocation: Invocation, names: tuple[str, ...], more: str | None, wait: str, disable: bool) -> int:
+def remove_worker(
+    invocation: Invocation, names: tuple[str, ...], more: str | None, wait: str, disable: bool, own: bool
+) -> int:
     """Take workers out of service and wait until they are safe to stop.
 
     New blocks go to other workers. Blocks that exist only on these workers are copied to others, or written to the
@@ -49,7 +52,7 @@ def remove_worker(invocation: Invocation, names: tuple[str, ...], more: str | No
     """
     from pyalluxio.conf.values import parse_duration_ms
 
-    wanted = _wanted(names, more)
+    wanted = _wanted([*names, _own_name(invocation)] if own else names, more)
     timeout_s = parse_duration_ms(wait) / 1000
     try:
         return asyncio.run(_remove(invocation, wanted, timeout_s, disable))
@@ -120,6 +123,13 @@ async def _enable(invocation: Invocation, names: Sequence[str]) -> None:
             click.echo(f"Worker {worker.name} is in service.")
     finally:
         await client.close()
+
+
+def _own_name(invocation: Invocation) -> str:
+    from pyalluxio.conf.addresses import worker_host
+
+    conf = invocation.configuration()
+    return f"{worker_host(conf)}:{conf.integer('alluxio.worker.web.port')}"
 
 
 def _wanted(names: Sequence[str], more: str | None) -> list[str]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pyalluxio.conf import validate
-from pyalluxio.conf.addresses import own_host, own_journal_address, own_machine, split
+from pyalluxio.conf.addresses import own_host, own_journal_address, split, worker_host
 from pyalluxio.conf.problem import Problem
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.validation import folders, root_address
@@ -48,4 +48,4 @@ def _require_own(role: str, conf: Configuration) -> None:
 
         Plan.of(conf)
     else:
-        Tls.of_server(conf, conf.text_or_none("alluxio.worker.hostname") or own_machine(conf))
+        Tls.of_server(conf, worker_host(conf))
