@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import hashlib
 import http.client
 import json
 import os
@@ -41,7 +42,7 @@ from tests.waiting import wait_until
 FETCHED = Path(__file__).resolve().parent.parent / ".peer/s3"
 KEY, SECRET = "root", "secret-of-the-bench"
 SMALL, LARGE = os.urandom(4096), os.urandom(64 << 20)
-SMALL_COUNT, LARGE_COUNT, LISTED_COUNT, CLIENTS = 400, 3, 10_000, 8
+SMALL_COUNT, LARGE_COUNT, LISTED_COUNT, CLIENTS, PARTS = 400, 3, 10_000, 8, 4
 WRITE_TYPE = "alluxio.proxy.s3.writetype"
 
 
@@ -59,8 +60,9 @@ class Client:
         request = AWSRequest(method, f"http://127.0.0.1:{port}{base}{target}")
         request.context["client_config"] = self._config
         self._signer.add_auth(request)
+        typed = {"Content-Type": "application/xml"} if method == "POST" and body else {}
         for attempts_left in reversed(range(10)):  # SeaweedFS fails some requests soon after its start
-            self._connection.request(method, base + target, body, dict(request.headers.items()))
+            self._connection.request(method, base + target, body, {**typed, **dict(request.headers.items())})
             response = self._connection.getresponse()
             if response.status != 500 or not attempts_left:
                 break
@@ -162,6 +164,23 @@ def list_all(client: Client, _: int) -> None:
         token = f"continuation-token={quote(found[1], safe='')}&"
 
 
+def completion_s(client: Client, key: str) -> float:
+    """Upload an object in parts, and return the time of the last request."""
+    found = re.search("<UploadId>(.+?)<", client.call("POST", f"{key}?uploads=").decode())
+    assert found is not None
+    upload, etag, parts = f"uploadId={quote(found[1], safe='')}", hashlib.md5(LARGE).hexdigest(), ""
+    for number in range(1, PARTS + 1):
+        client.call("PUT", f"{key}?partNumber={number}&{upload}", LARGE)
+        parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+    document = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+    began_s = time.perf_counter()
+    answer = client.call("POST", f"{key}?{upload}", document)
+    took_s = time.perf_counter() - began_s
+    assert b"<Error>" not in answer, answer
+    client.call("DELETE", key)
+    return took_s
+
+
 def one_round(client: Client, number: int) -> dict[str, float]:
     buffer, rows = bytearray(len(LARGE)), {}
 
@@ -185,6 +204,7 @@ def one_round(client: Client, number: int) -> dict[str, float]:
     )
     assert buffer == LARGE
     per_second(client, LARGE_COUNT, 1, lambda c, n: c.call("DELETE", f"{large}{n}"))
+    rows["complete 4 parts of 64 MB (ms)"] = 1000 * completion_s(client, f"/bench/parts-{number}")
     rows["list 10,000 keys (keys/s)"] = LISTED_COUNT * per_second(client, 2, 1, list_all)
     return rows
 

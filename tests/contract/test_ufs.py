@@ -154,6 +154,18 @@ class UfsContract:
         assert (children[0].length_bytes, children[0].content_hash) == (size, content_hash)
         assert await store.read(f"{root}/taken", 0, 99) == b"theirs"
 
+    async def test_a_redirected_file_gets_the_new_name_or_keeps_the_old(self, store: Ufs, root: str) -> None:
+        """The name and mode of an object are known only when its last part has been written."""
+        writer = await store.create(f"{root}/first", CreateOptions(mode=0o600))
+        await writer.write(b"be")
+        is_redirected = await writer.redirect(f"{root}/second", CreateOptions(mode=0o640))
+        await writer.write(b"gun")
+        await writer.close()
+        (found,) = await store.list(root) or []
+        assert is_redirected == (store.type_name in ("local", "hdfs") and not isinstance(store, MemoryUfs))
+        assert (found.name, found.mode) == ("second", 0o640) if is_redirected else found.name == "first"
+        assert await store.read(f"{root}/{found.name}", 0, 9) == b"begun"
+
     async def test_aborted_file_leaves_nothing(self, store: Ufs, root: str) -> None:
         """Cancelled uploads must not fill the store."""
         writer = await store.create(f"{root}/f")

@@ -107,6 +107,12 @@ def write_in_a_block(fs: FileSystem, number: int) -> None:
             "CreateFile PutBlock PutFile CompleteFile",
             id="write through",
         ),
+        pytest.param(
+            lambda fs, n: fs.write_bytes(f"/o{n}", b"x", write_type="CACHE_THROUGH", overwrite=True),
+            1,
+            "CreateFile PutBlock PutFile CompleteFile",
+            id="write through, may replace",
+        ),
         pytest.param(write_in_a_block, 3, "CreateFile GetNewBlockIdForFile PutBlock CompleteFile", id="unknown length"),
         pytest.param(lambda fs, n: fs.read_bytes("/small"), 0, "GetStatus", id="read"),
         pytest.param(
@@ -133,7 +139,7 @@ def test_commits_and_round_trips(
     assert per_call(sent) == Counter(requests.split())
 
 
-@pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH"])
+@pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH", "CACHE_THROUGH"])
 def test_one_commit_completes_an_upload(served: Cluster, fs: FileSystem, tmp_path: Path, write_type: str) -> None:
     """An upload may have 10,000 parts. A second commit deletes them afterwards; the object does not depend on it."""
     properties = {

@@ -7,7 +7,7 @@ import io
 import json
 import os
 import random
-import shutil
+import resource
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 from boto3.s3.transfer import TransferConfig
-from botocore.exceptions import BotoCoreError
+from botocore.exceptions import BotoCoreError, ClientError
 
 from pyalluxio.processes import proc
 from tests.e2e import cluster, proxy, quorum
@@ -128,21 +128,18 @@ def test_the_old_object_stays_until_the_new_one_is_stored(tmp_path: Path) -> Non
     with (
         cluster.running(tmp_path) as servers,
         proxy.running(tmp_path / "proxy", servers.client, properties=SMALL_PARTS) as endpoint,
-        ThreadPoolExecutor(1) as pool,
     ):
-        s3, in_the_way = endpoint.s3(), servers.ufs / ".alluxio_ufs_persistence"
+        s3, pid = endpoint.s3(), servers.worker.process.pid
         s3.create_bucket(Bucket="b")
         s3.put_object(Bucket="b", Key="k", Body=b"old")
+        usual = resource.prlimit(pid, resource.RLIMIT_FSIZE)
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, (7, usual[1]))  # enough for a part, not for the object
         named = upload(s3, "b", "k", {1: b"first", 2: b"other"})
-        shutil.rmtree(in_the_way, ignore_errors=True)
-        in_the_way.touch()
-        completion = pool.submit(s3.complete_multipart_upload, **named)
-        wait_until(
-            lambda: "was not persisted" in servers.worker.log_text() or completion.done(), 60, "a failed attempt"
-        )
-        assert content(s3, "b", "k") == b"old" and len(s3.list_multipart_uploads(Bucket="b")["Uploads"]) == 1
-        in_the_way.unlink()
-        completion.result(120)
+        with pytest.raises(ClientError, match="File too large"):
+            s3.complete_multipart_upload(**named)
+        assert content(s3, "b", "k") == (servers.ufs / "b/k").read_bytes() == b"old"
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, usual)
+        s3.complete_multipart_upload(**named)
         assert content(s3, "b", "k") == b"firstother"
         assert {path.name: path.read_bytes() for path in (servers.ufs / "b").iterdir()} == {"k": b"firstother"}
 

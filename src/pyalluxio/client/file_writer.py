@@ -47,7 +47,6 @@ from pyalluxio.errors import (
     InvalidArgument,
     NotFound,
     Status,
-    Unavailable,
     Unimplemented,
     from_status,
 )
@@ -58,7 +57,6 @@ log = logging.getLogger(__name__)
 BLOCKS_OPEN_MAX = 64
 # If several workers have failed and none is left, they may be restarting one after the other.
 RESTART_PAUSES_S: Sequence[float] = (1.0, 2.0, 3.0)
-POLL_S_MIN, POLL_S_MAX = 0.02, 0.5
 _ANOTHER_WORKER = frozenset(
     {Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED, Status.UNAUTHENTICATED}
 )
@@ -174,7 +172,7 @@ class AsyncFileWriter:
         self._to_ufs: _OnWorker | None = None
         self._may_be_stored = False
         self._xattr: dict[str, bytes] = {}
-        self._persisted_within_s: float | None = None
+        self._linked: block_links.Stored | None = None  # all of a linked file that is written through
         self._avoided = frozenset(avoid)
         self._failed: set[WorkerAddress] = set(avoid)
         self._state = "open"
@@ -292,27 +290,29 @@ class AsyncFileWriter:
         """Give the file extended attributes in the step that completes it, such as a checksum of its content."""
         self._xattr.update(xattr)
 
-    def persist_first(self, timeout_s: float) -> None:
-        """Let `close` wait until a hidden ASYNC_THROUGH file is persisted, before it gives the file its path."""
-        self._persisted_within_s = timeout_s
-
-    async def link(self, sources: Sequence[BlockInfo]) -> None:
+    async def link(self, sources: Sequence[BlockInfo], head_start_id: int = 0) -> None:
         """Take blocks of other files as the whole content of a file that was created as `linked`; nothing is sent.
 
-        Raises:   Unimplemented: masters or workers cannot do that.  Unavailable, NotFound: no worker has a block.
+        head_start_id  the blocks were offered to their worker under this id; see `block_links.store_ahead`
+
+        Raises:   Unimplemented: masters or workers cannot do that.  Unavailable, NotFound: no worker has a block, or
+                  for CACHE_THROUGH all of them.
         """
         self._check_open()
         try:
             lengths = [source.length for source in sources]
             size = block_links.common_block_size(lengths) or 0
             fits = size == self._block_size or (len(lengths) == 1 and 0 < size < self._block_size)
-            if not fits or self.tell() or self._with_ufs:
+            if not fits or self.tell() or not self._with_blocks:
                 raise InvalidArgument(
                     f"{self.status.path} cannot be made of these blocks: all but the last must have {self._block_size} "
-                    "bytes, and the file must be empty and not written through."
+                    "bytes, and the file must be empty and cached."
                 )
             if self._file.only_block_id is None or not self._file.options.withAllBlocks:
                 raise Unimplemented(f"The master has not given {self.status.path} its {len(sources)} blocks at once.")
+            if self._with_ufs:
+                address = await block_links.worker_with_all(self._context, sources, self._policy)
+                self._linked = block_links.Stored(address, sources, head_start_id)
             first_id, timeout_s = self._file.only_block_id, self._limits.data_timeout_s
             await block_links.link_all(self._context, first_id, sources, self._replication, timeout_s)
         except BaseException as error:
@@ -568,7 +568,8 @@ class AsyncFileWriter:
         ufs_length: int | None = None
         content_hash: str | None = None
         if self._with_ufs:
-            ufs_length, content_hash = self._position, await self._store()
+            store = self._store_deferred if self._file.is_deferred else self._store
+            ufs_length, content_hash = self._position, await store()
         persist = self._write_type == "ASYNC_THROUGH" and self._persistence_wait_ms != -1
         created = self._file.created
         options = request_options.complete_file(
@@ -582,19 +583,18 @@ class AsyncFileWriter:
         )
         master, file = self._context.master, self._file
         replacing = request_options.replace_file(file.options) if file.is_beside else None
-        if replacing is not None and file.is_deferred and self._persisted_within_s is None:
+        if replacing is not None and file.is_deferred:
             request_options.announce_rename(options, created.path, file.path, replacing)
         if not await self._complete(options) and self._xattr:
             wanted = request_options.set_attribute(self._settings.defaults, xattr=self._xattr)
             await master.set_attribute(created.path, wanted)
-        if self._persisted_within_s is not None:
-            self._may_be_stored = True
-            await self._until_persisted(self._persisted_within_s)
         if replacing is not None:
             await self._replace(replacing)
 
     async def _store(self) -> str | None:
         """Give the file its name in the under storage; return its content hash, if the storage has one."""
+        if self._linked is not None:
+            return await self._store_linked(self._linked)
         if self._ufs is None and self._has_whole is not None:
             with suppress(Unimplemented):
                 return await self._put_file(self._has_whole)
@@ -608,6 +608,23 @@ class AsyncFileWriter:
         self._may_be_stored = True
         await self._to_ufs.close()
         return self._ufs.content_hash
+
+    async def _store_deferred(self) -> str | None:
+        """Like `_store`, by one call: only workers that know it ask the leader, which keeps the path locked."""
+        try:
+            if self._linked is not None:
+                return await self._store_linked(self._linked)
+            if self._has_whole is None:
+                raise Unimplemented(f"No worker has taken {self.status.path} by one call.")
+            return await self._put_file(self._has_whole)
+        except (NotFound, Unimplemented):
+            self.is_refused = True
+            raise
+
+    async def _store_linked(self, blocks: block_links.Stored) -> str | None:
+        self._may_be_stored = True
+        with _noting_failure(blocks.address, self._failed), self._waiting(blocks.address, blocks.timeout_s):
+            return await block_links.store(self._context, blocks, self._ufs_command())
 
     async def _put_file(self, address: WorkerAddress) -> str | None:
         """Store a small file by one call. No other worker is tried: this one may have published it before it failed."""
@@ -624,17 +641,6 @@ class AsyncFileWriter:
         except (NotFound, AlreadyExists):
             self.is_refused = self._file.is_deferred
             raise
-
-    async def _until_persisted(self, timeout_s: float) -> None:
-        """Poll the complete file, less often as time passes. Raises Unavailable: it is lost, or too late."""
-        master, path, began_s = self._context.master, self._file.created.path, self._context.clock()
-        wanted = request_options.get_status(self._settings.defaults, load_metadata_type="NEVER", sync_interval_ms=-1)
-        while not (found := await master.get_status(path, wanted)).is_persisted:
-            waited_s = self._context.clock() - began_s
-            if waited_s > timeout_s or found.persistence_state != "TO_BE_PERSISTED":
-                why = await master.persist_failure(path) or f"its state is {found.persistence_state}"
-                raise Unavailable(f"{self._file.path} is discarded: it was not persisted in {waited_s:.0f} s ({why}).")
-            await asyncio.sleep(min(max(waited_s / 10, POLL_S_MIN), POLL_S_MAX))
 
     async def _replace(self, options: Any) -> None:
         """Rename the complete file over the one that it replaces."""

@@ -607,6 +607,7 @@ class PathCalls:
         linked:      the content will come from `link`; needs `length_bytes`.
         deferred:    with `length_bytes`, a small file may be created only by `close`, in one commit. That fails if the
                      leader or the path changes meanwhile, so this is for `write_whole`, which starts over.
+                     With CACHE_THROUGH it also needs `overwrite`.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
         """
         from pyalluxio.client.file_writer import AsyncFileWriter
@@ -636,7 +637,9 @@ class PathCalls:
             wanted.lengthBytes = length_bytes
         if linked:
             wanted.withAllBlocks = True
-        if deferred:
+        is_small = 0 < (length_bytes or 0) <= SMALL_BLOCK_BYTES_MAX
+        may_take_one_call = linked or (is_small and wanted.replicationMin <= 1 and not self._context.only_streams)
+        if deferred and (kind != "CACHE_THROUGH" or may_take_one_call):
             wanted.mayBeDeferred = True
         async with self._naming_files_on_the_way(path):
             try:
@@ -655,7 +658,7 @@ class PathCalls:
             policy=policy,
             avoid=avoid,
         )
-        is_one_call = kind == "CACHE_THROUGH" and file.knows_ids and 0 < (length_bytes or 0) <= SMALL_BLOCK_BYTES_MAX
+        is_one_call = kind == "CACHE_THROUGH" and file.knows_ids and (is_small or linked)
         if kind in ("THROUGH", "CACHE_THROUGH") and not is_one_call:
             try:
                 await writer.open_ufs()

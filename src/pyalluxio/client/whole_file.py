@@ -61,7 +61,8 @@ async def write_whole(
                 # Nothing was created. Created at once, the file survives a fail-over, or gets the proper error.
                 log.info("Writing %s again: %s", file.status.path, error)
                 wanted["recursive"] = False  # its directory existed: creating that again would undo a delete or unmount
-                file = await fs.create_file(file.status.path, **wanted, avoid=avoid)
+                # A worker that was too full for its block may still store it.
+                file = await fs.create_file(file.status.path, **wanted, avoid=known)
                 continue
             tries_left -= 1
             may_help = bool(tries_left) and avoid > known

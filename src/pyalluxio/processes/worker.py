@@ -27,7 +27,7 @@ from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.leader import LeaderFinder
 from pyalluxio.client.retry import RETRYABLE
 from pyalluxio.conf import Configuration
-from pyalluxio.conf.addresses import master_rpc_addresses, own_machine, split
+from pyalluxio.conf.addresses import master_rpc_addresses, split, worker_host
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
 from pyalluxio.obs.exposition import text_of
 from pyalluxio.processes import blocks_after_logout, process_service, ready, serving_pool, worker_port
@@ -126,7 +126,7 @@ async def _main(conf: Configuration) -> int:
 
 async def _serve(conf: Configuration) -> None:
     async with AsyncExitStack() as on_exit:
-        tls = Tls.of_server(conf, _host(conf))
+        tls = Tls.of_server(conf, worker_host(conf))
         listener = bind(
             conf.text("alluxio.worker.web.bind.host"),
             conf.integer("alluxio.worker.web.port"),
@@ -136,7 +136,7 @@ async def _serve(conf: Configuration) -> None:
         web_port = int(listener.getsockname()[1])
         others = OtherMasters(channel_options(conf), time.monotonic)
         on_exit.push_async_callback(others.close)
-        pages = WorkerPages(conf, partial(_master_pages, others, master_rpc_addresses(conf)), _host(conf))
+        pages = WorkerPages(conf, partial(_master_pages, others, master_rpc_addresses(conf)), worker_host(conf))
         web = WebServer(worker_app.build(pages), listener, tls)
         # Opened first, so that it shows what a missing worker waits for.
         web.start()
@@ -181,6 +181,7 @@ async def _serve(conf: Configuration) -> None:
         )
         on_exit.push_async_callback(reporting.close)
         service, cache_requests = _service(conf, link, blocks, mounts, reporting, metrics, address)
+        on_exit.push_async_callback(service.writes.head_starts.close)
         cache_requests.start()
         on_exit.push_async_callback(cache_requests.close)
         pins = PinList(link, blocks, timeout_s=_timeout_s(conf, REPORT_TIMEOUT_S))
@@ -405,17 +406,13 @@ def _is_place_of(place: Any, worker_id: int, hosts: set[str]) -> bool:
     return bool(place.workerId == worker_id if worker_id else place.workerAddress.host in hosts)
 
 
-def _host(conf: Configuration) -> str:
-    return conf.text_or_none("alluxio.worker.hostname") or own_machine(conf)
-
-
 def _own_hosts(conf: Configuration) -> set[str]:
     container = conf.text_or_none("alluxio.worker.container.hostname")
-    return {_host(conf), *([container] if container else [])}
+    return {worker_host(conf), *([container] if container else [])}
 
 
 def _address(conf: Configuration, rpc_port: int, web_port: int) -> Any:
-    host = _host(conf)
+    host = worker_host(conf)
     tiers = []
     for name in conf.items("alluxio.locality.order"):
         value = conf.text_or_none(f"alluxio.locality.{name}") or (host if name == "node" else None)

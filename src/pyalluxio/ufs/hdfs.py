@@ -291,6 +291,24 @@ class _HdfsWriter(UfsWriter):
 
         await self._store.call(self._path, discard)
 
+    async def redirect(self, path: str, options: CreateOptions) -> bool:
+        where = _path(path)
+
+        def set_attributes(client: Client) -> bool:
+            if _found(client, self.temporary) is None:
+                return False
+            client.set_permission(self.temporary, options.mode & _MODE_BITS)
+            _try_owner(client, self.temporary, options.owner, options.group)
+            return True
+
+        # It has inherited from the folder in which it was created.
+        if where.rpartition("/")[0] != self._path.rpartition("/")[0]:
+            return False
+        if not await self._store.call(where, set_attributes):
+            return False
+        self._path = where
+        return True
+
 
 def _path(path: str) -> str:
     plain = without_scheme(path)

@@ -140,6 +140,13 @@ class UfsWriter(ABC):
     async def abort(self) -> None:
         """Discard the content; an existing file of that name stays. Does nothing after `close`."""
 
+    async def redirect(self, path: str, options: CreateOptions) -> bool:
+        """Continue as if the file had been created at `path`, with the owner, group and mode of `options`.
+
+        Returns False, without a change, if the store cannot do that, or has lost what was written.
+        """
+        return False
+
 
 class UnsortedListing(UfsError):
     """A service does not list its keys in order: call `Ufs.tree` again from the beginning, which then sorts them."""

@@ -239,6 +239,14 @@ class _LocalWriter(UfsWriter):
             descriptor, self._descriptor = self._descriptor, -1
             await in_thread(_discard, descriptor, self._temporary)
 
+    async def redirect(self, path: str, options: CreateOptions) -> bool:
+        where = local_path(path)
+        if not await in_thread(_can_become, self._descriptor, self._temporary, where, self._root):
+            return False
+        await in_thread(_set_attributes, self._descriptor, self._temporary, options)
+        self._path = where
+        return True
+
 
 def local_path(path: str) -> str:
     """Return the path of this machine named by `path` or `file://path`. Raises InvalidArgument if it is relative."""
@@ -596,9 +604,22 @@ def _open_for_write(path: str, names: list[str], options: CreateOptions, root: s
     except OSError as error:
         error.filename = path  # the message should not have the temporary name
         raise
+    _set_attributes(descriptor, temporary, options)
+    return descriptor
+
+
+def _set_attributes(descriptor: int, temporary: str, options: CreateOptions) -> None:
     os.fchmod(descriptor, options.mode & owners.MODE_BITS)
     owners.try_owner(temporary, options.owner, group_to_set(temporary, options.owner, options.group))
-    return descriptor
+
+
+def _can_become(descriptor: int, temporary: str, path: str, root: str) -> bool:
+    """Return whether an open file still has its temporary name, and may be renamed to `path`."""
+    try:
+        is_there = os.path.samestat(os.fstat(descriptor), os.lstat(temporary))
+    except OSError:
+        return False
+    return is_there and (os.path.dirname(temporary) == os.path.dirname(path) or _can_move(temporary, path, root))
 
 
 def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:

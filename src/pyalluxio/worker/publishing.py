@@ -111,6 +111,11 @@ class Publisher:
         self._unfinished[mount_id] = (folder + slash, name.removeprefix(str(found.fileId)))
         return Publication(self._ask_master, mount_id, ufs_path, found.fileId, found.unfinishedUfsPath)
 
+    async def unfinished_path(self, mount_id: int, inode_id: int) -> str:
+        """Return a path for content that has no file yet; the leader removes what is left there after the inode."""
+        found = await _send(self._ask_master, mount_id, publication_pb2.Step(kind=publication_pb2.ASK, fileId=inode_id))
+        return "" if found is None else str(found.unfinishedUfsPath)
+
 
 async def _send(ask_master: AskMaster, mount_id: int, publication: Any) -> Any | None:
     options = messages.GetUfsInfoPOptions(publication=publication)

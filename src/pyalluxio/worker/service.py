@@ -35,6 +35,9 @@ class BlockWorkerService:
     put_block: Callable[..., Any]
     put_file: Callable[..., Any]
     link_block: Callable[..., Any]
+    store_blocks: Callable[..., Any]
+    store_ahead: Callable[..., Any]
+    drop_head_start: Callable[..., Any]
     open_local_block: Callable[..., Any]
     create_local_block: Callable[..., Any]
     cache: Callable[..., Any]
@@ -60,6 +63,9 @@ class BlockWorkerService:
         self.put_block = writes.put_block
         self.put_file = writes.put_file
         self.link_block = writes.link_block
+        self.store_blocks = writes.store_blocks
+        self.store_ahead = writes.head_starts.store_ahead
+        self.drop_head_start = writes.head_starts.drop_head_start
         self.open_local_block = short_circuit.open_local_block
         self.create_local_block = short_circuit.create_local_block
         self.cache = cache_requests.cache

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, NotFound, ResourceExhausted
+from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, ResourceExhausted
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -20,12 +20,14 @@ from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.block_source import BlockSource
+from pyalluxio.worker.head_starts import HeadStarts, append_block
 from pyalluxio.worker.local_blocks import BlockWriter, LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.publishing import AskMaster, Publication, Publisher
+from pyalluxio.worker.publishing import AskMaster, Publisher
 from pyalluxio.worker.read_stream import Commit
 from pyalluxio.worker.receiving import Target, receive_block
 from pyalluxio.worker.stream_calls import check_block_id, new_session
+from pyalluxio.worker.ufs_file import UfsFile
 from pyalluxio.worker.ufs_mounts import Mount, UfsMounts
 
 log = logging.getLogger(__name__)
@@ -37,7 +39,7 @@ CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
 
 
 class WriteStreams:
-    """Handles WriteBlock, PutBlock, PutFile and LinkBlock."""
+    """Handles WriteBlock, PutBlock, PutFile, LinkBlock and StoreBlocks."""
 
     def __init__(
         self,
@@ -60,6 +62,7 @@ class WriteStreams:
         self._commit_small = commit_small or commit
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
+        self.head_starts = HeadStarts(blocks, mounts, metrics, self._publisher)
 
     def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
         """`requests` are serialized WriteRequest messages."""
@@ -122,7 +125,21 @@ class WriteStreams:
         await self._commit(block)
         return LinkBlockResponse()
 
-    async def _open(self, command: Any) -> NewBlock | _UfsFile | _FallbackBlock:
+    async def store_blocks(self, request: Any, call: Any) -> Any:
+        """Write and publish a file of the under storage that consists of blocks of this worker."""
+        if request.command.type != pb.UFS_FILE:
+            raise InvalidArgument("StoreBlocks needs the command of a file in the under storage.")
+        async with self.opened(request.command) as target:
+            assert isinstance(target, UfsFile)
+            target.length_bytes = request.length
+            stored_count = await self.head_starts.hand_over(request.headStart, request.blockIds, target)
+            for block_id in request.blockIds[stored_count:]:
+                await append_block(self._blocks, block_id, target.write)
+            if target.position != request.length:
+                raise InvalidArgument(f"StoreBlocks names {request.length} bytes; its blocks have {target.position}.")
+            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+
+    async def _open(self, command: Any) -> NewBlock | UfsFile | _FallbackBlock:
         if command.type == pb.UFS_FILE:
             options = command.create_ufs_file_options
             mount = await self._mounts.get(options.mount_id)
@@ -131,7 +148,7 @@ class WriteStreams:
             publication = None
             if self._publisher is not None:
                 publication = await self._publisher.begin(options.mount_id, path, file_id)
-            return _UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
+            return UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")
         check_block_id(command.id, "WriteBlock")
@@ -197,86 +214,6 @@ class NewBlock:
     async def discard(self) -> None:
         self.writer.close()
         self._blocks.end_session(self.writer.session_id)
-
-
-class _UfsFile:
-    """A file of the under storage, created with its first byte or, empty, at the end."""
-
-    def __init__(
-        self,
-        mount: Mount,
-        path: str,
-        options: Any,
-        metrics: WorkerMetrics,
-        publication: Publication | None,
-        source: BlockSource,
-    ) -> None:
-        """publication  the publication at the master; None if the master leaves it to the worker"""
-        self._mount = mount
-        self._path = path
-        self._options = options
-        self._publication = publication
-        self._source = source
-        self._metrics = metrics
-        self._writer: UfsWriter | None = None
-        self.position = 0
-
-    async def write(self, data: memoryview) -> None:
-        self._source.close()
-        await self._append(data)
-
-    async def _append(self, data: memoryview) -> None:
-        if self._writer is None:
-            self._writer = await self._create()
-        await self._writer.write(data)
-        self.position += len(data)
-        self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
-
-    async def copy(self, part: Any) -> None:
-        async for piece in self._source.pieces(BlockId(part.block_id), part.offset_in_file, part.length):
-            await self._append(memoryview(piece))
-
-    async def _create(self) -> UfsWriter:
-        options = self._options
-        mode = options.mode & 0o777 if options.HasField("mode") else 0o644
-        unfinished = "" if self._publication is None else self._publication.unfinished_path
-        wanted = CreateOptions(options.owner, options.group, mode, unfinished_path=unfinished)
-        return await self._mount.ufs.create(self._path, wanted)
-
-    async def flush(self) -> None:
-        """Do nothing: the file is only published when it is complete."""
-
-    async def commit(self) -> str | None:
-        if self._writer is None:
-            self._writer = await self._create()
-        if self._publication is None:
-            content_hash = await self._publish()
-        else:
-            async with self._publication.agreed() as published:
-                content_hash = await self._publish(only_new=published.only_new)
-                published.length_bytes, published.content_hash = self.position, content_hash
-        return content_hash if self._mount.ufs.is_object_store else None
-
-    async def _publish(self, *, only_new: bool = False) -> str | None:
-        writer, self._writer = self._writer, None
-        assert writer is not None, "published once"
-        try:
-            return await writer.close(only_new=only_new)
-        except AlreadyExists as error:
-            await writer.abort()
-            raise AlreadyExists(
-                f"{self._path} already exists: another program has stored it, and it is not replaced. Sync the "
-                "metadata of that path, or write with `overwrite`."
-            ) from error
-        except BaseException:
-            await writer.abort()
-            raise
-
-    async def discard(self) -> None:
-        self._source.close()
-        if self._writer is not None:
-            writer, self._writer = self._writer, None
-            await writer.abort()
 
 
 class _FallbackBlock:

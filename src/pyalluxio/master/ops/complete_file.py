@@ -70,15 +70,14 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
     inode = file_to_write(context, request.path, request.file_id)
     length = _length(context, inode, request)
     is_persisted = inode.persistence_state == PERSISTED
-    fingerprint = _fingerprint(request, length, results.at(request.path)) if is_persisted else ""
+    fingerprint = checked_fingerprint(request, length, results.at(request.path)) if is_persisted else ""
     blocks = _blocks(inode, length)
     if is_persisted:
         for number, block in enumerate(blocks):
             full = inode.block_size_bytes
             context.emit(BlockInfoEntry(block, min(full, length - number * full) if length >= 0 else UNKNOWN_LENGTH))
     write_through.forget_published(context, inode)
-    xattr = {ETAG: request.content_hash.encode()} if is_persisted and request.content_hash else {}
-    xattr |= request.xattr or {}
+    xattr = xattr_of_stored(request) if is_persisted else request.xattr
     context.emit(
         UpdateInodeEntry(
             id=inode.id,
@@ -97,7 +96,12 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
         schedule_persist(context, inode, paths.without_mark(request.path), request.persistence_wait_ms)
 
 
-def _fingerprint(request: CompleteFileRequest, length: int, found: StepResult) -> str:
+def xattr_of_stored(request: CompleteFileRequest) -> dict[str, bytes]:
+    """Return the attributes that the completion adds to a file that was written through."""
+    return ({ETAG: request.content_hash.encode()} if request.content_hash else {}) | (request.xattr or {})
+
+
+def checked_fingerprint(request: CompleteFileRequest, length: int, found: StepResult) -> str:
     """Return the fingerprint of the stored file, which must be the one that the caller has written.
 
     Official clients only name the path: one whose file was replaced would complete the file of another writer, which is

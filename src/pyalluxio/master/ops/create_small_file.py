@@ -16,6 +16,7 @@ from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import FileInfo
 from pyalluxio.master.ops.load_metadata import block_lengths
 from pyalluxio.master.state import features, operation_ids
+from pyalluxio.master.state.tx import INODES
 
 # Combined with a block id, it records among the recent operations that the block was added in this way.
 _MARK = OperationId(0x536D_616C_6C46_696C, 0)
@@ -35,17 +36,30 @@ def run(
     if request.operation_id is None or not gets_blocks(context, request, length_bytes, all_blocks=all_blocks):
         return info, None
     block = block_id(container_id(info.file_id), 0)
-    with_block = operation_ids.with_block(request.operation_id, block)
     if is_repeated:  # the file at the path may be another writer's by now
-        return info, block if context.is_done(with_block) else None
-    lengths = block_lengths(length_bytes, request.block_size_bytes)
+        return info, block if context.is_done(operation_ids.with_block(request.operation_id, block)) else None
+    return info, _add_blocks(context, request, info.file_id, length_bytes)
+
+
+def add_all_blocks(context: OpContext, request: CreateFileRequest, file_id: int, length_bytes: int) -> int | None:
+    """Give its blocks to a file that was just created with steps in the under storage; return the first, if it can."""
+    inode = context.tx.get(INODES, file_id)
+    is_new = inode is not None and not inode.completed and not inode.block_ids
+    if not (is_new and gets_blocks(context, request, length_bytes, all_blocks=True)):
+        return None
+    return _add_blocks(context, request, file_id, length_bytes)
+
+
+def _add_blocks(context: OpContext, request: CreateFileRequest, file_id: int, length_bytes: int) -> int:
+    assert request.operation_id is not None
+    block, lengths = block_id(container_id(file_id), 0), block_lengths(length_bytes, request.block_size_bytes)
     if len(lengths) == 1:
-        context.emit(NewBlockEntry(info.file_id))
+        context.emit(NewBlockEntry(file_id))
     else:
-        context.emit(UpdateInodeFileEntry(id=info.file_id, set_blocks=tuple(range(block, block + len(lengths)))))
-    context.remember(with_block, info.file_id)
-    record_lengths(context, info.file_id, lengths)
-    return info, block
+        context.emit(UpdateInodeFileEntry(id=file_id, set_blocks=tuple(range(block, block + len(lengths)))))
+    context.remember(operation_ids.with_block(request.operation_id, block), file_id)
+    record_lengths(context, file_id, lengths)
+    return block
 
 
 def record_lengths(context: OpContext, file_id: int, lengths: Sequence[int]) -> None:

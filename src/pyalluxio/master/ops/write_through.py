@@ -6,12 +6,14 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.master.state.mount_table import normalise_uri
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs.reserved_paths import persist_path
 
 
 def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
@@ -25,6 +27,14 @@ def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
         raise FileDoesNotExist(f"No file is written through to {ufs_path}: no mount with id {mount_id} contains it.")
     rest = wanted[len(mount.ufs_uri) :].strip("/")
     return paths.join(mount.path, rest) if rest else mount.path
+
+
+def unfinished_path(context: ReadContext, mount_id: int, inode_id: int) -> str:
+    """Return where a mount keeps the content for an inode until it is published. Raises FileDoesNotExist."""
+    mount = context.mounts.by_id(mount_id)
+    if mount is None:
+        raise FileDoesNotExist(f"Mount {mount_id} no longer exists: it was unmounted.")
+    return persist_path(mount.ufs_uri, cluster_id(context), inode_id)
 
 
 def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inode:

@@ -100,7 +100,8 @@ class Leftovers:
                 waits = context.tx.get(TO_BE_PERSISTED, file_id)
                 inode = context.tx.get(INODES, file_id)
             is_whole = path.endswith(persist_path("", own, file_id))
-            if inode is not None and not inode.completed:
+            # An incomplete file, the directory of a multipart upload, or a file that is yet to be created.
+            if self._master.reserved.protects(file_id) if inode is None else not inode.completed:
                 if unchanged_ms < WRITTEN_MS:
                     continue
             elif unchanged_ms < (UNTOUCHED_MS if waits else UNWANTED_MS) or (waits and is_whole):

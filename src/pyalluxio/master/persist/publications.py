@@ -13,6 +13,9 @@ The lock is a lease. Its worker renews it by sending BEGIN again; a dead one blo
 may be published without a lock, if its worker was paused, or by permission of a leader that died. END then checks
 whether the file still belongs there. If it was deleted, renamed or replaced meanwhile, the published object is deleted,
 unless another file is stored there by now.
+
+A file that is only reserved has no inode that would claim its object. So its lock outlasts END, until the writer has
+completed it; if that does not happen within `SILENT_S`, the object is deleted.
 """
 
 from __future__ import annotations
@@ -29,8 +32,7 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
-from pyalluxio.master.ops import write_through
-from pyalluxio.master.ops.persist_done import temp_path
+from pyalluxio.master.ops import create_whole_file, write_through
 from pyalluxio.path import is_temporary
 from pyalluxio.wire.gen import publication_pb2
 
@@ -56,6 +58,9 @@ class _Lease:
         self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.released = asyncio.Event()
         self.is_taken = False  # another program's file is at the path
+        self.is_of_reserved = False
+        self.content: Content | None = None  # of a reserved file, once it is published
+        self.is_accepted = asyncio.Event()  # such a file may be completed now, or never
         self._news: asyncio.Queue[bool] = asyncio.Queue()
 
     def renew(self) -> None:
@@ -95,11 +100,13 @@ class Publications:
         return publication_pb2.Reply(fileId=place.file_id)
 
     def _ask(self, place: Place, file_id: int | None) -> Any:
+        """Without a path, the request is for content that has no file yet."""
         with self._master.view() as context:
-            inode = write_through.file_at(
-                context, write_through.path_at(context, place.mount_id, place.ufs_path), file_id
-            )
-            return publication_pb2.Reply(fileId=inode.id, unfinishedUfsPath=temp_path(context, inode))
+            if file_id is None or (place.ufs_path and self._master.reserved.usable(file_id) is None):
+                path = write_through.path_at(context, place.mount_id, place.ufs_path)
+                file_id = write_through.file_at(context, path, file_id).id
+            unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
+            return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished)
 
     async def _begin(self, place: Place, number: int) -> None:
         lease = self._leases.get(number)
@@ -129,21 +136,37 @@ class Publications:
             async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
                 # After this, all changes proposed before the lock are committed.
                 await self._master.pipeline.submit(lambda batch: None)
-                with self._master.view() as context:
-                    write_through.file_at(context, path, place.file_id)
+                lease.is_of_reserved = self._check_place(path, place.file_id)
                 lease.granted.set_result(None)
                 await lease.wait()
-                if lease.is_taken:
+                if lease.content is not None:
+                    lease.is_accepted.set()  # END is answered in a later step of the loop
+                    if not await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
+                        await self._delete_published(place, lease.content, lease.fence)
+                elif lease.is_taken and not lease.is_of_reserved:
                     await self._leave_stored(path, place.file_id, lock)
         except AlluxioError as error:
             if not lease.granted.done():
                 lease.granted.set_exception(error)
                 lease.granted.exception()  # the worker that waited for it may have stopped
+            elif lease.content is not None:
+                log.warning("%s stays in the under storage, although its writer gave up: %s", place.ufs_path, error)
         finally:
             lease.granted.cancel()  # does nothing after the worker got its reply
+            lease.is_accepted.set()
             lease.released.set()
             if self._leases.get(number) is lease:
                 del self._leases[number]
+
+    def _check_place(self, path: str, file_id: int) -> bool:
+        """Return whether a file that may be published at a path is only reserved. Raises FileDoesNotExist."""
+        file, user = self._master.reserved.usable(file_id) or (None, None)
+        with self._master.view(user) as context:
+            if file is None or file.request.path != path:
+                write_through.file_at(context, path, file_id)
+                return False
+            create_whole_file.check_storable(context, file)
+            return True
 
     async def _end(self, place: Place, request: Any) -> None:
         lease = self._leases.pop(request.number, None)
@@ -153,7 +176,10 @@ class Publications:
         if lease is not None:
             lease.end()
             if lease.granted.done() and lease.fence.holds():
-                if request.HasField("length"):
+                if request.HasField("length") and lease.is_of_reserved:
+                    lease.content = Content(request.length, request.contentHash)
+                    await lease.is_accepted.wait()
+                elif request.HasField("length"):
                     await self._record(place, request.length, request.contentHash)
                 return
         if request.HasField("length"):
@@ -203,13 +229,20 @@ class Publications:
             if gone is None:
                 await self._record(place, length_bytes, content_hash)
                 return
-            ufs = self._master.under_storages.of_mount(place.mount_id)
-            found = await ufs.status(place.ufs_path)
-            is_ours = found is not None and (found.length_bytes, found.content_hash) == (length_bytes, content_hash)
-            if is_ours and is_stored:
+            content = Content(length_bytes, content_hash)
+            if not is_stored:
+                await self._delete_published(place, content, fence)
+            elif await self._has(place, content):
                 log.error("%s was replaced by a late writer of an older file; sync or restore it.", place.ufs_path)
-            elif is_ours:
-                await fence.confirm()
-                await ufs.delete_file(place.ufs_path)
-                log.info("Deleted %s, which was published after its file had been deleted.", place.ufs_path)
         raise gone
+
+    async def _has(self, place: Place, content: Content) -> bool:
+        found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
+        return found is not None and Content(found.length_bytes, found.content_hash or "") == content
+
+    async def _delete_published(self, place: Place, content: Content, fence: Fence) -> None:
+        """Delete an object that no file claims, unless it was replaced; the caller has locked its path."""
+        if await self._has(place, content):
+            await fence.confirm()
+            await self._master.under_storages.of_mount(place.mount_id).delete_file(place.ufs_path)
+            log.info("Deleted %s, which was published for a file that does not exist.", place.ufs_path)

@@ -85,7 +85,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._unlisted.check_free(call.user, wanted)
         is_only_here = wanted.overwrite and await self._is_only_here(call.user, wanted)
         is_hidden = request.options.hiddenUntilComplete
-        may_wait = request.options.mayBeDeferred or (is_hidden and request.options.withAllBlocks)
+        is_linked = is_hidden and request.options.withAllBlocks
+        may_wait = request.options.mayBeDeferred or (is_linked and not wanted.write_type.is_through)
         reserved = await self._reserve(call.user, wanted, request.options) if may_wait else None
         if reserved is not None:
             info, block_id = reserved
@@ -113,28 +114,37 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             with suppress(StalePlan):  # it does need the storage by now
                 info, block_id = await self._master.write(user, run, (wanted.path,))
                 return file_info_message(info), block_id
-        return file_info_message(await self._master.change(user, wanted)), None
+        info = await self._master.change(user, wanted)
+        if not options.withAllBlocks:
+            return file_info_message(info), None
+        add = partial(create_small_file.add_all_blocks, request=wanted, file_id=info.file_id, length_bytes=length_bytes)
+        return file_info_message(info), await self._master.write(user, add, (wanted.path,))
 
     async def _reserve(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None] | None:
         """Answer like `_create_beside`, but leave the creation to CompleteFile; None if that is not possible."""
         master, length_bytes, is_hidden = self._master, options.lengthBytes, options.hiddenUntilComplete
+        is_through = wanted.write_type.is_through
         with master.view(user) as context:
             is_possible = create_whole_file.is_possible(context, wanted, length_bytes, all_blocks=options.withAllBlocks)
             if not (is_possible and master.reserved.has_room()):
                 return None
             chosen = wanted
-            if is_hidden or wanted.overwrite:
+            if is_through:
+                chosen = replace(wanted, overwrite=False)
+            elif is_hidden or wanted.overwrite:
                 chosen = create_file.beside(context, wanted, secrets.randbits(64), renews=True, is_hidden=is_hidden)
-            create_file.check(context, chosen)
-            ufs_path = context.mounts.resolve(chosen.path).ufs_path
+            acl = create_whole_file.attributes(context, chosen)
+            ufs_path, mount = context.mounts.resolve(chosen.path)
             fence, file_id = master.pipeline.fence(), master.journaled_file_id(context)
         if file_id is None:
             file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
         file = ReservedFile(file_id, replace(chosen, recursive=False), length_bytes)
-        master.reserved.add(file, user, fence, holds_directory=is_hidden)
+        master.reserved.add(file, user, fence, holds_directory=is_hidden or is_through)
         info = messages.FileInfo(
             fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
         )
+        if is_through:  # for the worker that stores it
+            info.mountId, info.owner, info.group, info.mode = mount.mount_id, acl.owner, acl.group, acl.mode
         return info, file.block_ids[0]
 
     def _needs_storage(self, user: str, wanted: CreateFileRequest) -> bool:

@@ -2,7 +2,7 @@
 
 All blocks of a file have one size, so that works if the parts have, too, as nearly all clients send them. Otherwise,
 or if a part is no longer cached, the parts are copied. They are deleted last, so a failed request can be repeated.
-Where objects are written through, the new one is persisted under a hidden name first, so a failure keeps the old one.
+Where objects are written through, the worker of the parts has stored most of the new one by then.
 """
 
 from __future__ import annotations
@@ -25,13 +25,10 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, documents, writing
 from pyalluxio.proxy.s3.attributes import ETAG, UPLOAD_ID
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.proxy.s3.uploads import PARTS_MAX, Upload, Uploads
+from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Upload, Uploads
 
 log = logging.getLogger(__name__)
 
-# The time for the under storage: this much, and a second more for each `STORED_BYTES_PER_S`.
-STORED_WITHIN_S = 120.0
-STORED_BYTES_PER_S = 5 << 20
 _PART_ETAG = re.compile(r"[0-9a-f]{32}")
 
 
@@ -110,7 +107,7 @@ async def _complete(request: Request, store: Uploads, upload_id: str, wanted: Se
         upload = await store.get(upload_id, request.address, request.user)
         if not await is_made():
             parts = chosen_parts(wanted, await store.parts(upload), request.settings.part_bytes_min)
-            await _make(request, store, parts, {**upload.xattr, **marks})
+            await _make(request, store, upload, parts, {**upload.xattr, **marks})
     except (Refusal, AlluxioError):
         if not await is_made():
             raise
@@ -125,13 +122,16 @@ async def _remove(store: Uploads, upload: Upload) -> None:
         log.warning("The parts in %s stay until their time to live ends: %s", upload.folder, error)
 
 
-async def _make(request: Request, store: Uploads, parts: Sequence[FileInfo], xattr: Mapping[str, bytes]) -> None:
+async def _make(
+    request: Request, store: Uploads, upload: Upload, parts: Sequence[FileInfo], xattr: Mapping[str, bytes]
+) -> None:
     length = sum(part.length for part in parts)
     try:
-        await _link(request, parts, length, xattr)
+        await _link(request, upload, parts, length, xattr)
         return
     except _NotLinked as reason:
         log.info("The %d parts of %s are copied: %s", len(parts), request.address.new_path, reason)
+    await store.drop_head_start(upload)
 
     async def content() -> AsyncGenerator[bytes, None]:
         for part in parts:
@@ -150,7 +150,9 @@ async def _make(request: Request, store: Uploads, parts: Sequence[FileInfo], xat
     await writing.write_object(request, fill, length, is_repeatable=True)
 
 
-async def _link(request: Request, parts: Sequence[FileInfo], length: int, xattr: Mapping[str, bytes]) -> None:
+async def _link(
+    request: Request, upload: Upload, parts: Sequence[FileInfo], length: int, xattr: Mapping[str, bytes]
+) -> None:
     blocks = [block for part in parts for block in part.blocks]
     size = block_links.common_block_size([block.length for block in blocks])
     if size is None or not all(block.locations for block in blocks):
@@ -158,23 +160,21 @@ async def _link(request: Request, parts: Sequence[FileInfo], length: int, xattr:
 
     async def fill(writer: AsyncFileWriter) -> None:
         try:
-            await writer.link(blocks)
+            await writer.link(blocks, 0 if upload.head_start is None else upload.head_start.id)
         except AlluxioError as error:
             raise _NotLinked(str(error)) from None
         writer.set_xattr(xattr)
-        if request.settings.writes_through:
-            writer.persist_first(STORED_WITHIN_S + length / STORED_BYTES_PER_S)
 
-    is_stored = request.settings.write_type not in ("MUST_CACHE", "TRY_CACHE")
     await writing.write_object(
         request,
         fill,
         length,
         is_repeatable=True,
-        write_type="ASYNC_THROUGH" if is_stored else request.settings.write_type,
+        write_type="CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type,
         # A reader of the under storage takes a block at a time, so a small object must not get tiny ones.
         block_size_bytes=size if len(blocks) > 1 else max(size, request.fs.defaults.block_size_bytes),
-        persistence_wait_ms=0 if request.settings.writes_through else None,
+        policy=SameWorker(upload.id),
+        deferred=request.settings.writes_through,
         linked=True,
         hidden=True,
     )

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, copying, listing, uploads, writing
@@ -24,19 +25,29 @@ async def begin(request: Request) -> None:
     xattr = attributes.of_request(headers, settings) | attributes.tags_of_request(headers, settings)
     if address.is_folder:
         raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")
-    parent = paths.parent(address.new_path)
-    while parent != address.bucket_path and await request.status(parent) is None:
-        parent = paths.parent(parent)
-    await request.bucket()
-    await request.fs.check_access(parent, "-w-")
+    path = address.new_path
+    above, target = await _nearest_above(request, path), None
+    await request.fs.check_access(above.path, "-w-")
+    if settings.writes_through:
+        ufs_path = above.ufs_path.rstrip("/") + path.removeprefix(above.path)
+        target = uploads.Target(above.mount_id, ufs_path, is_taken=await request.status(path) is not None)
     async with request.users.client() as own:
         now_ms = time.time_ns() // 1_000_000
         upload_id = await Uploads(own).begin(
-            address, request.user, attributes.filled(xattr), settings.upload_ttl_ms, now_ms
+            address, request.user, attributes.filled(xattr), target, settings.upload_ttl_ms, now_ms
         )
     await request.answer(
         "InitiateMultipartUploadResult", fields(Bucket=address.bucket, Key=address.key, UploadId=upload_id)
     )
+
+
+async def _nearest_above(request: Request, path: str) -> FileInfo:
+    """Return the deepest existing parent of a path. Raises Refusal: there is no such bucket."""
+    bucket = await request.bucket()
+    while (path := paths.parent(path)) != request.address.bucket_path:
+        if (found := await request.status(path)) is not None:
+            return found
+    return bucket
 
 
 @asynccontextmanager
@@ -89,11 +100,13 @@ async def _write_part(
         if not upload.is_uncached:
             await store.stop_caching(upload)  # clients repeat a request after SlowDown
         raise
+    await store.store_ahead(upload, number)
 
 
 async def abort(request: Request) -> None:
     async with named_upload(request) as (store, upload):
         await store.remove(upload)
+        await store.drop_head_start(upload)
     await request.exchange.answer(204)
 
 

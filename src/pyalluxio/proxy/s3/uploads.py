@@ -4,12 +4,15 @@
                                              00001   a file for each part, with its ETag
 
 All of it belongs to the proxy's own user. Only the user who began an upload can see or change it.
+
+If objects are written through, the worker of the parts begins to store the object while they arrive: its head start.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
+import logging
 import re
 import secrets
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -17,16 +20,21 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from pyalluxio.client import block_links
+from pyalluxio.client.block_links import HeadStart
 from pyalluxio.client.file_info import FileInfo, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
-from pyalluxio.errors import NotFound, PermissionDenied
+from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, HEADERS, TAGS
 from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
 
+log = logging.getLogger(__name__)
+
 FOLDER = f"/{BOOKKEEPING}/multipart"
 RECORD = "s3_upload"  # JSON: bucket, key, user
+TARGET = "s3_upload_target"  # JSON: the `Target`, if the object is written through
 UNCACHED = "s3_upload_uncached"  # the cache had no room for a part
 PARTS_MAX = 10_000
 # A part is one block, which the object takes over. A larger part has blocks of this size.
@@ -38,6 +46,14 @@ SHARE_OF_WORKER_MAX = 1 / 3
 _ID = re.compile(r"[0-9a-f]{32}")
 
 
+class Target(NamedTuple):
+    """The place of a key in the under storage when its upload began."""
+
+    mount_id: int
+    ufs_path: str
+    is_taken: bool
+
+
 class Upload(NamedTuple):
     """An upload that was begun; `xattr` is for the object."""
 
@@ -47,6 +63,7 @@ class Upload(NamedTuple):
     began_ms: int
     xattr: Mapping[str, bytes]
     is_uncached: bool = False
+    head_start: HeadStart | None = None
 
     @property
     def folder(self) -> str:
@@ -72,14 +89,16 @@ class Uploads:
     def __init__(self, fs: AsyncFileSystem) -> None:
         self.fs = fs
 
-    async def begin(self, address: Address, user: str, xattr: Mapping[str, bytes], ttl_ms: int, now_ms: int) -> str:
+    async def begin(
+        self, address: Address, user: str, xattr: Mapping[str, bytes], target: Target | None, ttl_ms: int, now_ms: int
+    ) -> str:
         """Record an upload and return its id; ids sort by time. Raises Refusal."""
         upload_id = f"{now_ms:012x}{secrets.token_hex(10)}"
         record = json.dumps([*address, user]).encode()
         options: dict[str, Any] = {"mode": 0o700, "write_type": "MUST_CACHE"}
 
         async def create() -> None:
-            own = {**xattr, RECORD: record}
+            own = {**xattr, RECORD: record} | ({} if target is None else {TARGET: json.dumps(target).encode()})
             await self.fs.create_directory(
                 f"{FOLDER}/{upload_id}", ttl_ms=ttl_ms, ttl_action="DELETE", xattr=own, **options
             )
@@ -133,6 +152,24 @@ class Uploads:
         options["block_size_bytes"] = min(length + 1, BLOCK_BYTES_MAX)
         return options | {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": CACHED_MS, "policy": policy}
 
+    async def store_ahead(self, upload: Upload, number: int) -> None:
+        """Let the worker of a part add it to the head start. A failure only leaves more work for the completion."""
+        if upload.head_start is None:
+            return
+        try:
+            blocks = (await self.fs.get_status(upload.path_of(number), **_KNOWN)).blocks
+            if blocks and all(block.locations for block in blocks):
+                await block_links.store_ahead(self.fs.context, upload.head_start, number, blocks, SameWorker(upload.id))
+        except AlluxioError as error:
+            log.info("Part %d of %s is not stored ahead: %s", number, upload.address.new_path, error)
+
+    async def drop_head_start(self, upload: Upload) -> None:
+        """Free what a worker has stored ahead; otherwise it does so after some idle minutes."""
+        with suppress(AlluxioError):
+            if upload.head_start is not None and (workers := await self.fs.context.workers()):
+                address = SameWorker(upload.id).pick(workers, Locality(frozenset())).address
+                await block_links.drop_head_start(self.fs.context, upload.head_start, address)
+
     async def stop_caching(self, upload: Upload) -> None:
         """Let further parts go to the under storage, whichever proxy gets them."""
         with suppress(NotFound):
@@ -162,4 +199,6 @@ def _upload_of(status: FileInfo) -> Upload | None:
     except (KeyError, ValueError, TypeError):
         return None
     xattr = {name: status.xattr[name] for name in (CONTENT_TYPE, HEADERS, TAGS) if name in status.xattr}
-    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, UNCACHED in status.xattr)
+    start = HeadStart(status.file_id, *json.loads(status.xattr[TARGET])) if TARGET in status.xattr else None
+    is_uncached = UNCACHED in status.xattr
+    return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, is_uncached, start)

@@ -40,7 +40,8 @@ async def put(request: Request) -> None:
         await write_folder(request, xattr)
     else:
         fill, is_repeatable = await filler(payload, xattr)
-        await write_object(request, fill, payload.length, is_repeatable=is_repeatable)
+        is_deferred = is_repeatable and request.settings.writes_through
+        await write_object(request, fill, payload.length, is_repeatable=is_repeatable, deferred=is_deferred)
     await request.exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
 
