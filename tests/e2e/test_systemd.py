@@ -62,9 +62,14 @@ def until_it_prints(host: Machine, script: str, expected: str) -> None:
         raise
 
 
+def write(host: Machine, name: str) -> None:
+    """Write a file that contains its name, once the only worker serves. Unlike `echo`, `tee` reports a failed close."""
+    until_it_prints(host, f"echo {name} | tee /mnt/alluxio/data/{name}", name)
+
+
 @pytest.mark.parametrize("unit", UNITS)
 def test_a_unit_returns_after_a_crash(host: Machine, unit: str) -> None:
-    until_it_prints(host, f"(echo {unit} > /mnt/alluxio/data/{unit} && echo written)", "written")
+    write(host, unit)
     host.run(f"systemctl kill --kill-whom=main --signal=KILL {unit}")
     until_it_prints(host, f"systemctl show --value -p NRestarts {unit}", "1")
     until_it_prints(host, f"cat /mnt/alluxio/data/{unit}", unit)
@@ -80,7 +85,7 @@ def test_stopping_the_mount_removes_it(host: Machine) -> None:
 
 def test_everything_is_back_after_a_reboot(host: Machine) -> None:
     """The cache is in memory, so a file that is not stored yet must be by the end of the shutdown."""
-    until_it_prints(host, "(echo kept > /mnt/alluxio/data/kept && echo written)", "written")
+    write(host, "kept")
     host.shut_down()
     host.boot()
     assert "is safe to stop" in host.run("journalctl -u alluxio-worker")
