@@ -77,6 +77,20 @@ def test_an_aborted_upload_leaves_nothing(servers: Cluster, s3: Any) -> None:
     assert list((servers.ufs / "aborted").iterdir()) == []
 
 
+def test_nothing_is_stored_ahead_where_it_must_not_be(
+    servers: Cluster, s3: Any, fs: FileSystem, tmp_path: Path
+) -> None:
+    """A read-only mount is never written to, and no one would remove a file that waits in a user's folder."""
+    for name, read_only in {"frozen": True, "shared": False}.items():
+        (tmp_path / name).mkdir()
+        (tmp_path / name).chmod(0o755 if read_only else 0o2775)
+        fs.mount(f"/{name}", str(tmp_path / name), read_only=read_only)
+        named = upload(s3, name, "k", PARTS)
+        assert list((tmp_path / name).iterdir()) == []
+    s3.complete_multipart_upload(**named)
+    assert (tmp_path / "shared/k").read_bytes() == WHOLE
+
+
 def test_a_bucket_gets_one_upload_at_the_final_key(s3: Any, fs: FileSystem) -> None:
     """A rename would be a copy there."""
     with s3_server() as service:

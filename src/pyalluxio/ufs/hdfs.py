@@ -242,6 +242,10 @@ class _HdfsWriter(UfsWriter):
         self.temporary = temporary
         self._file: FileWriter | None = file
 
+    @property
+    def is_beside(self) -> bool:
+        return self.temporary.rpartition("/")[0] == self._path.rpartition("/")[0]
+
     def move(self, client: Client, temporary: str) -> None:
         """Continue under another temporary name if HDFS allows it: not out of an encryption zone, for example."""
         try:

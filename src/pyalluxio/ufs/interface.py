@@ -125,6 +125,11 @@ class UfsReader(ABC):
 class UfsWriter(ABC):
     """A file being written; nothing is visible under its name before `close`."""
 
+    @property
+    def is_beside(self) -> bool:
+        """Whether the unfinished content is in the folder of the file, where it stays if its writer dies."""
+        return False
+
     @abstractmethod
     async def write(self, data: bytes | memoryview) -> None:
         """Append; the caller may reuse `data` after the call."""

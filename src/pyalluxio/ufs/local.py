@@ -210,6 +210,10 @@ class _LocalWriter(UfsWriter):
         self._unsynced_bytes = 0
         self._syncing: asyncio.Task[None] | None = None
 
+    @property
+    def is_beside(self) -> bool:
+        return os.path.dirname(self._temporary) == os.path.dirname(self._path)
+
     async def write(self, data: bytes | memoryview) -> None:
         await in_thread(_write_all, self._descriptor, data, self._path)
         self._unsynced_bytes += len(data)

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, BlockDoesNotExist
+from pyalluxio.errors import AlluxioError, BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.wire.gen.block_link_pb2 import HeadStartResponse
@@ -208,7 +208,11 @@ class HeadStarts:
         if self._publisher is not None:
             unfinished = await self._publisher.unfinished_path(start.mount_id, upload_id)
         options = CreateOptions(mode=0o600, create_parents=mount.ufs.is_object_store, unfinished_path=unfinished)
-        return await mount.ufs.create(start.path, options)
+        writer = await mount.ufs.create(start.path, options)
+        if unfinished and writer.is_beside:
+            await _abort(writer, start.path)
+            raise FailedPrecondition("It would wait in its own folder, where no one removes it after a crash.")
+        return writer
 
     async def _write(self, start: _HeadStart, block_ids: Sequence[int]) -> None:
         async def write(data: memoryview) -> None:

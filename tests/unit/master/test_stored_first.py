@@ -171,6 +171,25 @@ async def test_an_object_without_a_file_is_deleted(fate: str, monkeypatch: pytes
         assert disk.ufs.paths() == ["/data", "/data/d", "/data/d/first"]
 
 
+@pytest.mark.parametrize("worker", ["dies", "is interrupted"])
+@pytest.mark.parametrize("there", ["its own", "an older one", "another length"])
+async def test_an_object_that_no_worker_reports(worker: str, there: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its own came back with the next sync, after the key had been deleted. Those of other programs must stay."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        writer = await Writer(cluster, await prepared(cluster)).create()
+        if there == "an older one":
+            await publish(cluster, writer.info)
+        await writer.begin()
+        if there != "an older one":
+            await publish(cluster, writer.info, DATA if there == "its own" else b"theirs")
+        if worker == "dies":
+            monkeypatch.setattr(publications, "SILENT_S", 0.01)
+        await step(cluster, BEGIN if worker == "dies" else END, writer.info.ufsPath, **writer.named)
+        await until(lambda: is_unlocked(cluster))
+        assert ("/data/d/f" in disk.ufs.paths()) == (there != "its own")
+
+
 async def test_the_object_of_a_proposed_file_stays(monkeypatch: pytest.MonkeyPatch) -> None:
     """The commit may take longer than the lock is kept, and its writer may give up meanwhile."""
     disk = Disk()

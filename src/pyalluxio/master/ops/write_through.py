@@ -5,13 +5,14 @@ from __future__ import annotations
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, UpdateInodeEntry, XAttrStrategy
+from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import PUBLISHED
-from pyalluxio.master.state.mount_table import normalise_uri
+from pyalluxio.master.state.mount_table import MountInfo, normalise_uri
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.reserved_paths import persist_path
 
@@ -31,10 +32,21 @@ def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
 
 def unfinished_path(context: ReadContext, mount_id: int, inode_id: int) -> str:
     """Return where a mount keeps the content for an inode until it is published. Raises FileDoesNotExist."""
+    return persist_path(_mount(context, mount_id).ufs_uri, cluster_id(context), inode_id)
+
+
+def check_writable(context: ReadContext, mount_id: int) -> None:
+    """Refuse content for a mount that is read-only, or whose storage is in maintenance."""
+    path = _mount(context, mount_id).path
+    checks.check_writable_mount(context, path)
+    checks.check_ufs_mode(context, path, "Storing the parts of an upload")
+
+
+def _mount(context: ReadContext, mount_id: int) -> MountInfo:
     mount = context.mounts.by_id(mount_id)
     if mount is None:
         raise FileDoesNotExist(f"Mount {mount_id} no longer exists: it was unmounted.")
-    return persist_path(mount.ufs_uri, cluster_id(context), inode_id)
+    return mount
 
 
 def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inode:

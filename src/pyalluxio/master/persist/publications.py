@@ -15,7 +15,8 @@ whether the file still belongs there. If it was deleted, renamed or replaced mea
 unless another file is stored there by now.
 
 A file that is only reserved has no inode that would claim its object. So its lock outlasts END, until the writer has
-completed it; if that does not happen within `SILENT_S`, the object is deleted.
+completed it; if that does not happen within `SILENT_S`, the object is deleted. If the worker dies or is interrupted
+before it reports an object, one of the file's length that has appeared under the lock counts as its own.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
 from pyalluxio.master.ops import create_whole_file, write_through
+from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.path import is_temporary
 from pyalluxio.wire.gen import publication_pb2
 
@@ -105,6 +107,8 @@ class Publications:
             if file_id is None or (place.ufs_path and self._master.reserved.usable(file_id) is None):
                 path = write_through.path_at(context, place.mount_id, place.ufs_path)
                 file_id = write_through.file_at(context, path, file_id).id
+            if not place.ufs_path:
+                write_through.check_writable(context, place.mount_id)
             unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
             return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished)
 
@@ -136,21 +140,19 @@ class Publications:
             async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
                 # After this, all changes proposed before the lock are committed.
                 await self._master.pipeline.submit(lambda batch: None)
-                lease.is_of_reserved = self._check_place(path, place.file_id)
+                if (reserved := self._check_place(path, place.file_id)) is not None:
+                    await self._hold_reserved(place, lease, lock, reserved.length_bytes)
+                    return
                 lease.granted.set_result(None)
                 await lease.wait()
-                if lease.content is not None:
-                    lease.is_accepted.set()  # END is answered in a later step of the loop
-                    if not await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
-                        await self._delete_published(place, lease.content, lease.fence)
-                elif lease.is_taken and not lease.is_of_reserved:
+                if lease.is_taken:
                     await self._leave_stored(path, place.file_id, lock)
         except AlluxioError as error:
             if not lease.granted.done():
                 lease.granted.set_exception(error)
                 lease.granted.exception()  # the worker that waited for it may have stopped
-            elif lease.content is not None:
-                log.warning("%s stays in the under storage, although its writer gave up: %s", place.ufs_path, error)
+            elif lease.is_of_reserved:
+                log.warning("%s may stay in the under storage, although its writer gave up: %s", place.ufs_path, error)
         finally:
             lease.granted.cancel()  # does nothing after the worker got its reply
             lease.is_accepted.set()
@@ -158,15 +160,32 @@ class Publications:
             if self._leases.get(number) is lease:
                 del self._leases[number]
 
-    def _check_place(self, path: str, file_id: int) -> bool:
-        """Return whether a file that may be published at a path is only reserved. Raises FileDoesNotExist."""
+    async def _hold_reserved(self, place: Place, lease: _Lease, lock: PathLock, length_bytes: int) -> None:
+        """Agree, and return when the file is being created, or its object is gone again."""
+        before = await self._content_at(place)
+        lease.is_of_reserved = True
+        lease.granted.set_result(None)
+        await lease.wait()
+        content = lease.content
+        lease.is_accepted.set()  # END is answered in a later step of the loop
+        if content is not None:
+            if await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
+                return
+        elif not lease.is_taken:
+            found = await self._content_at(place)
+            content = found if found is not None and found != before and found.length_bytes == length_bytes else None
+        if content is not None:
+            await self._delete_published(place, content, lease.fence)
+
+    def _check_place(self, path: str, file_id: int) -> ReservedFile | None:
+        """Check that a file may be published at a path; return it if it is only reserved. Raises FileDoesNotExist."""
         file, user = self._master.reserved.usable(file_id) or (None, None)
         with self._master.view(user) as context:
             if file is None or file.request.path != path:
                 write_through.file_at(context, path, file_id)
-                return False
+                return None
             create_whole_file.check_storable(context, file)
-            return True
+            return file
 
     async def _end(self, place: Place, request: Any) -> None:
         lease = self._leases.pop(request.number, None)
@@ -175,7 +194,7 @@ class Publications:
             return
         if lease is not None:
             lease.end()
-            if lease.granted.done() and lease.fence.holds():
+            if lease.granted.done() and lease.fence.holds() and not lease.is_accepted.is_set():
                 if request.HasField("length") and lease.is_of_reserved:
                     lease.content = Content(request.length, request.contentHash)
                     await lease.is_accepted.wait()
@@ -232,17 +251,17 @@ class Publications:
             content = Content(length_bytes, content_hash)
             if not is_stored:
                 await self._delete_published(place, content, fence)
-            elif await self._has(place, content):
+            elif await self._content_at(place) == content:
                 log.error("%s was replaced by a late writer of an older file; sync or restore it.", place.ufs_path)
         raise gone
 
-    async def _has(self, place: Place, content: Content) -> bool:
+    async def _content_at(self, place: Place) -> Content | None:
         found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
-        return found is not None and Content(found.length_bytes, found.content_hash or "") == content
+        return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
 
     async def _delete_published(self, place: Place, content: Content, fence: Fence) -> None:
         """Delete an object that no file claims, unless it was replaced; the caller has locked its path."""
-        if await self._has(place, content):
+        if await self._content_at(place) == content:
             await fence.confirm()
             await self._master.under_storages.of_mount(place.mount_id).delete_file(place.ufs_path)
             log.info("Deleted %s, which was published for a file that does not exist.", place.ufs_path)

@@ -98,10 +98,10 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             self._master.published.overwrite(info.fileId)
             if not wanted.write_type.is_through:
                 self._overwritten.look(wanted.path, info.fileId)
+        self._metadata.absent.forget(wanted.path)
         if reserved is not None:
             return messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id, isDeferred=True)
         self._writers.created(info.path, call)
-        self._metadata.absent.forget(wanted.path)
         return messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id)
 
     async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None]:
