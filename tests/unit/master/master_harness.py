@@ -355,7 +355,7 @@ class Harness:
             self.master.file_system, self.master.metadata, infos, self.master.loads, self.master.jobs
         )
         self.workers = FileSystemMasterWorkerService(
-            self.master.file_system, self.master.persistence, self.master.pinned_files
+            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.metadata
         )
         self.blocks = BlockMasterWorkerService(self.master.block_master, FakeMetrics())
 

@@ -100,13 +100,15 @@ async def test_other_files_are_created_at_once(reason: str) -> None:
         assert not writer.created.isDeferred and await cluster.exists(writer.info.path)
 
 
-@pytest.mark.parametrize("change", ["taken", "directory deleted", "directory not stored", "given up"])
+@pytest.mark.parametrize("change", ["taken", "directory deleted", "directory not stored", "given up", "stored"])
 async def test_no_agreement_once_the_path_has_changed(change: str) -> None:
     """The worker would replace an acknowledged file, or bring a directory back."""
     async with Disk().master() as cluster:
         writer = await Writer(cluster, await prepared(cluster)).create()
         if change == "taken":
             await cluster.through_file("/d/f")
+        elif change == "stored":  # if the writer then died, neither version would be left
+            await publish(cluster, writer.info, b"theirs")
         elif change == "given up":
             await writer.give_up()
         else:
@@ -172,22 +174,22 @@ async def test_an_object_without_a_file_is_deleted(fate: str, monkeypatch: pytes
 
 
 @pytest.mark.parametrize("worker", ["dies", "is interrupted"])
-@pytest.mark.parametrize("there", ["its own", "an older one", "another length"])
-async def test_an_object_that_no_worker_reports(worker: str, there: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its own came back with the next sync, after the key had been deleted. Those of other programs must stay."""
+async def test_an_object_that_no_worker_reports_is_loaded(worker: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Unseen, it came back with the next sync after its key was deleted. It may be another program's, so it stays."""
     disk = Disk()
     async with disk.master() as cluster:
         writer = await Writer(cluster, await prepared(cluster)).create()
-        if there == "an older one":
-            await publish(cluster, writer.info)
+        assert await cluster.names("/d") == ["/d/first"] and not await cluster.exists("/d/f")
         await writer.begin()
-        if there != "an older one":
-            await publish(cluster, writer.info, DATA if there == "its own" else b"theirs")
+        await publish(cluster, writer.info)
         if worker == "dies":
             monkeypatch.setattr(publications, "SILENT_S", 0.01)
         await step(cluster, BEGIN if worker == "dies" else END, writer.info.ufsPath, **writer.named)
         await until(lambda: is_unlocked(cluster))
-        assert ("/data/d/f" in disk.ufs.paths()) == (there != "its own")
+        await settle()
+        assert await cluster.names("/d") == ["/d/f", "/d/first"]
+        await cluster.delete("/d/f")
+        assert disk.ufs.paths() == ["/data", "/data/d", "/data/d/first"]
 
 
 async def test_the_object_of_a_proposed_file_stays(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,8 +15,9 @@ whether the file still belongs there. If it was deleted, renamed or replaced mea
 unless another file is stored there by now.
 
 A file that is only reserved has no inode that would claim its object. So its lock outlasts END, until the writer has
-completed it; if that does not happen within `SILENT_S`, the object is deleted. If the worker dies or is interrupted
-before it reports an object, one of the file's length that has appeared under the lock counts as its own.
+completed it; if that does not happen within `SILENT_S`, the object is deleted. So it may not replace an object. If the
+worker dies or is interrupted before it reports one, an object at the path may be its own or another program's: it is
+loaded, so that users see it and can delete it.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import create_whole_file, write_through
-from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.path import is_temporary
 from pyalluxio.wire.gen import publication_pb2
 
@@ -83,8 +84,9 @@ class _Lease:
 class Publications:
     """The leases of one master, by the numbers that workers have chosen for them."""
 
-    def __init__(self, master: FileSystemMaster) -> None:
+    def __init__(self, master: FileSystemMaster, metadata: Metadata) -> None:
         self._master = master
+        self._metadata = metadata
         self._leases: dict[int, _Lease] = {}
 
     async def answer(self, mount_id: int, request: Any) -> Any:
@@ -140,8 +142,8 @@ class Publications:
             async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
                 # After this, all changes proposed before the lock are committed.
                 await self._master.pipeline.submit(lambda batch: None)
-                if (reserved := self._check_place(path, place.file_id)) is not None:
-                    await self._hold_reserved(place, lease, lock, reserved.length_bytes)
+                if self._check_place(path, place.file_id):
+                    await self._hold_reserved(place, path, lease, lock)
                     return
                 lease.granted.set_result(None)
                 await lease.wait()
@@ -160,32 +162,36 @@ class Publications:
             if self._leases.get(number) is lease:
                 del self._leases[number]
 
-    async def _hold_reserved(self, place: Place, lease: _Lease, lock: PathLock, length_bytes: int) -> None:
-        """Agree, and return when the file is being created, or its object is gone again."""
-        before = await self._content_at(place)
+    async def _hold_reserved(self, place: Place, path: str, lease: _Lease, lock: PathLock) -> None:
+        """Agree, and return when the file is being created, or never will be. Raises FileDoesNotExist."""
+        self._metadata.absent.forget(path)
+        if await self._content_at(place) is not None:
+            raise FileDoesNotExist(f'The under storage has a file at "{path}" that is not loaded: write it again.')
         lease.is_of_reserved = True
         lease.granted.set_result(None)
         await lease.wait()
         content = lease.content
         lease.is_accepted.set()  # END is answered in a later step of the loop
-        if content is not None:
-            if await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
-                return
-        elif not lease.is_taken:
-            found = await self._content_at(place)
-            content = found if found is not None and found != before and found.length_bytes == length_bytes else None
-        if content is not None:
+        if content is None:
+            self._master.run_in_background(self._load(path), f"unreported-{place.file_id}")
+        elif not await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
             await self._delete_published(place, content, lease.fence)
 
-    def _check_place(self, path: str, file_id: int) -> ReservedFile | None:
-        """Check that a file may be published at a path; return it if it is only reserved. Raises FileDoesNotExist."""
+    async def _load(self, path: str) -> None:
+        try:
+            await self._metadata.load_path(path, Wanted())
+        except AlluxioError as error:
+            log.warning("%s may be in the under storage, although its writer has failed: %s", path, error)
+
+    def _check_place(self, path: str, file_id: int) -> bool:
+        """Check that a file may be published there; return whether it is only reserved. Raises FileDoesNotExist."""
         file, user = self._master.reserved.usable(file_id) or (None, None)
         with self._master.view(user) as context:
             if file is None or file.request.path != path:
                 write_through.file_at(context, path, file_id)
-                return None
+                return False
             create_whole_file.check_storable(context, file)
-            return file
+            return True
 
     async def _end(self, place: Place, request: Any) -> None:
         lease = self._leases.pop(request.number, None)
