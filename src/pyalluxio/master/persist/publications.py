@@ -15,8 +15,8 @@ whether the file still belongs there. If it was deleted, renamed or replaced mea
 unless another file is stored there by now.
 
 A file that is only reserved has no inode that would claim its object. So its lock outlasts END, until the writer has
-completed it; if that does not happen within `SILENT_S`, the object is deleted. So it may not replace an object. If the
-worker dies or is interrupted before it reports one, an object at the path may be its own or another program's: it is
+completed it; if that does not happen within `SILENT_S`, the object is deleted, which is why it may not replace one. If
+the worker dies or is interrupted before it reports, an object at the path may be its own or another program's: it is
 loaded, so that users see it and can delete it.
 """
 
