@@ -687,7 +687,6 @@ class TestLocalUfs(UfsContract):
 
     async def test_cancelled_creation_leaves_nothing(self, store: Ufs, root: str, tmp_path: Path) -> None:
         """Clients give up at any moment; each must not cost a descriptor and a temporary file."""
-        descriptors = len(list(Path("/proc/self/fd").iterdir()))
         for number in range(20):
             creating = asyncio.create_task(store.create(f"{root}/f{number}"))
             await asyncio.sleep(0)
@@ -695,7 +694,9 @@ class TestLocalUfs(UfsContract):
             with pytest.raises(asyncio.CancelledError):
                 await creating
         assert list(tmp_path.iterdir()) == []
-        assert len(list(Path("/proc/self/fd").iterdir())) == descriptors
+        # Not their number: the garbage collector may close those of earlier tests meanwhile.
+        opened = [each.resolve() for each in Path("/proc/self/fd").iterdir()]
+        assert [file for file in opened if file.is_relative_to(tmp_path.resolve())] == []
 
     async def test_dangling_link_does_not_hide_its_neighbours(self, store: Ufs, root: str, tmp_path: Path) -> None:
         """One broken link in a NAS folder must not make the whole folder unreadable."""
