@@ -30,7 +30,7 @@ from pyalluxio.wire.frames import write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import ASYNCIO, Server
 from pyalluxio.worker.cache_requests import CacheRequests
 from pyalluxio.worker.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.local_blocks import LocalBlocks
@@ -80,7 +80,7 @@ async def serve(folder: str, capacity: int, pipe: Connection) -> None:
         ShortCircuit(blocks, commit, metrics),
         caching,
     )
-    server = Server("127.0.0.1", 0, handlers_of(SERVICE, service), engine=GRPCIO)
+    server = Server("127.0.0.1", 0, handlers_of(SERVICE, service), engine=ASYNCIO)
     await server.start()
     pipe.send(server.port)
     await asyncio.get_running_loop().run_in_executor(None, pipe.recv)

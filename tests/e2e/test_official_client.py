@@ -29,7 +29,9 @@ SIZES = {"empty": 0, "byte": 1, "block": (64 << 20) + 1, "large": 200 << 20}
 def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp(request.param.lower())
     with cluster.running(
-        folder, master={"alluxio.master.rpc.engine": request.param}, worker={PROCESSES: "2"}
+        folder,
+        master={"alluxio.master.rpc.engine": request.param},
+        worker={PROCESSES: "2", "alluxio.worker.rpc.engine": request.param.replace("NATIVE", "ASYNCIO")},
     ) as running:
         # The harder way to a worker; other tests have official clients on its main process.
         until_serving(running.worker, 1)

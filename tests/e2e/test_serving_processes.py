@@ -30,7 +30,7 @@ from tests.e2e.large_buffers import LargeBuffers, needs_compiler
 from tests.e2e.worker_processes import (
     FIRST_SERVING,
     MAIN,
-    file_bytes,
+    io_bytes,
     memory_bytes,
     metric,
     port_of,
@@ -136,7 +136,7 @@ def test_a_client_is_served_and_counted_as_by_one_process(served: Cluster, worke
     with served.file_system(**REMOTE) as fs:
         fs.write_bytes("/cached", CONTENT)
         assert fs.read_bytes("/cached") == CONTENT
-        assert min(file_bytes(serving)) >= len(CONTENT) > max(file_bytes(worker.pid))
+        assert min(io_bytes(serving)) >= len(CONTENT) > max(io_bytes(worker.pid))
         assert metric(worker, "Worker_BytesWrittenRemote") == metric(worker, "Worker_BytesReadRemote") == len(CONTENT)
         wait_until(lambda: metric(worker, 'alluxio_rpc_seconds_count{method="WriteBlock"}') == 1)
         assert metric(worker, "alluxio_worker_serving_processes") == 2
@@ -317,15 +317,15 @@ def counted_worker(served: Cluster, buffers: LargeBuffers, monkeypatch: pytest.M
 async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, buffers: LargeBuffers, position: int) -> None:
     """Each copy of a chunk costs a tenth of a worker's speed, and no test of behaviour would notice another one.
 
-    Counted in all processes: bytes read from files or written to them, and bytes put into new buffers of a chunk's
-    size. Copies into small buffers, such as those of sockets, are not seen.
+    Counted in all processes: bytes that pass the socket or the file, and bytes put into new buffers of a chunk's size.
+    Copies into small buffers are not seen.
     """
     worker = counted_worker
     pids = [worker.pid, *serving_pids(worker)]
     steer(worker, position)
 
     def copied() -> tuple[int, int]:
-        return sum(sum(file_bytes(pid)) for pid in pids), buffers.allocated_bytes()
+        return sum(sum(io_bytes(pid)) for pid in pids), buffers.allocated_bytes()
 
     def copies_since(before: tuple[int, int]) -> tuple[float, ...]:
         return tuple((now - then) / len(CONTENT) for now, then in zip(copied(), before, strict=True))
@@ -340,8 +340,8 @@ async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, buffers
             await read_rest(await begin_reading(channel, block_id))
             read = copies_since(before)
     print(f"written {written}, read {read}")
-    assert written[0] == pytest.approx(1, abs=0.1) and read[0] == pytest.approx(1, abs=0.1)
-    assert (written[1], read[1]) == pytest.approx((1, 1), abs=0.1), "only gRPC copies a chunk, to or from Python"
+    assert (written[0], read[0]) == pytest.approx((2, 2), abs=0.1), "once the socket, and once the file"
+    assert (written[1], read[1]) == pytest.approx((1, 0), abs=0.1), "only a chunk that arrives in frames is copied"
 
 
 async def test_serving_processes_speak_tls(tmp_path: Path) -> None:
@@ -356,7 +356,7 @@ async def test_serving_processes_speak_tls(tmp_path: Path) -> None:
             fs.write_bytes("/secret", CONTENT)
             fs.write_bytes("/small", b"small")
             assert (fs.read_bytes("/secret"), fs.read_bytes("/small")) == (CONTENT, b"small")
-        assert min(file_bytes(serving)) >= len(CONTENT)
+        assert min(io_bytes(serving)) >= len(CONTENT)
         for tls in (None, Tls(str(authority.file))):
             with pytest.raises(AlluxioError):
                 async with connected(running.worker, tls=tls):

@@ -13,6 +13,7 @@ import pytest
 from pyalluxio import AsyncFileSystem
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.methods import method
 from tests.e2e import quorum
 from tests.e2e.cluster import HOST, Cluster
@@ -21,9 +22,10 @@ from tests.waiting import wait_until
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 QUIET_CALLS, CALLS_MAX = 20, 900
-SWITCHES_MAX = 20
+SWITCHES_MAX, READ_SWITCHES_MAX = 20, 7
 TIMEOUT_S = 60
 MKDIR = method("alluxio.grpc.file.FileSystemMasterClientService", "CreateDirectory")
+READ_BLOCK = method("alluxio.grpc.block.BlockWorker", "ReadBlock")
 
 
 def switches_by_thread(pid: int) -> dict[str, int]:
@@ -86,7 +88,7 @@ async def test_a_mkdir_takes_few_thread_switches(served: Cluster) -> None:
         await channel.close()
 
 
-@pytest.mark.parametrize(("length", "switches_max"), [(4096, 70), (1 << 20, 130)], ids=["small file", "block"])
+@pytest.mark.parametrize(("length", "switches_max"), [(4096, 70), (1 << 20, 80)], ids=["small file", "block"])
 async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, switches_max: int) -> None:
     """Those of leader and worker together; a step that moves to a thread, or to gRPC, would go unnoticed."""
     properties = {"alluxio.home": str(served.folder / "client"), **served.client}
@@ -96,3 +98,23 @@ async def test_a_file_takes_few_thread_switches(served: Cluster, length: int, sw
             return fs.write_bytes(f"/{length}-{number}", bytes(length), write_type="MUST_CACHE")
 
         await require_few_switches(write, switches_max, served.master.pid, served.worker.pid)
+
+
+async def test_a_positioned_read_stays_on_the_workers_event_loop(served: Cluster) -> None:
+    """Official clients open a stream for each one. Through gRPC's threads they are half as fast."""
+    properties = {"alluxio.home": str(served.folder / "client"), **served.client}
+    async with await AsyncFileSystem.connect(properties=properties) as fs:
+        await fs.write_bytes("/table", bytes(1 << 20), write_type="MUST_CACHE")
+        (block_id,) = (await fs.get_status("/table")).block_ids
+    channel = Channel(f"{HOST}:{served.worker.properties['alluxio.worker.rpc.port']}", ChannelOptions(user="root"))
+
+    async def read(number: int) -> None:
+        stream = await channel.stream(READ_BLOCK, TIMEOUT_S)
+        await stream.write(ReadRequest(block_id=block_id, offset=number, length=4096))
+        assert len((await stream.read()).chunk.data) == 4096
+        assert await stream.read() is None
+
+    try:
+        await require_few_switches(read, READ_SWITCHES_MAX, served.worker.pid)
+    finally:
+        await channel.close()

@@ -45,7 +45,8 @@ def steer(worker: ServerProcess, position: int) -> None:
     """
     instruction = ctypes.create_string_buffer(struct.pack("HBBI", _BPF_RETURN, 0, 0, position))
     program = struct.pack("HP", 1, ctypes.addressof(instruction))
-    # gRPC listens with the first kind of socket where the host has IPv6.
+    # grpcio listens with the first kind of socket where the host has IPv6, and the other engine with the second.
+    is_steered = False
     for family, host in ((socket.AF_INET6, f"::ffff:{HOST}"), (socket.AF_INET, HOST)):
         with suppress(OSError), socket.socket(family) as joined:
             joined.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -53,8 +54,8 @@ def steer(worker: ServerProcess, position: int) -> None:
             joined.bind((host, port_of(worker)))
             joined.listen()
             joined.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_REUSEPORT_CBPF, program)
-            return
-    raise AssertionError(f"port {port_of(worker)} is not shared")
+            is_steered = True
+    assert is_steered, f"port {port_of(worker)} is not shared"
 
 
 def metric(worker: ServerProcess, name: str) -> float:
@@ -65,8 +66,8 @@ def metric(worker: ServerProcess, name: str) -> float:
     return float(found[1]) if found else 0.0
 
 
-def file_bytes(pid: int) -> tuple[int, int]:
-    """Return how much a process has read from files, and written to them; sockets do not count."""
+def io_bytes(pid: int) -> tuple[int, int]:
+    """Return how much a process has read and written, with files and the sockets of its event loop."""
     return _number(pid, "io", "rchar"), _number(pid, "io", "wchar")
 
 

@@ -1,4 +1,4 @@
-"""A worker's registration and heartbeats, and a client's worker list, through sockets on both engines."""
+"""A worker's registration and heartbeats, and a client's worker list, through sockets on all engines."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WORKER = "alluxio.grpc.block.BlockMasterWorkerService"
 TIMEOUT_S = 20
 
 
-@pytest.fixture(params=["grpcio", "native"])
+@pytest.fixture(params=["asyncio", "grpcio", "native"])
 async def served(request: pytest.FixtureRequest) -> AsyncIterator[tuple[Fixture, Channel]]:
     if request.param == "native":
         pytest.importorskip("pygrpc_native")
@@ -84,7 +84,7 @@ class NoPaths:
         raise AssertionError("an unauthenticated call changed the configuration")
 
 
-@pytest.mark.parametrize("engine", ["grpcio", "native"])
+@pytest.mark.parametrize("engine", ["asyncio", "grpcio", "native"])
 async def test_anybody_may_read_the_configuration_and_no_one_unknown_may_change_it(engine: str) -> None:
     """Official programs read it before they authenticate; changes go into the journal."""
     if engine == "native":

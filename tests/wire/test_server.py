@@ -1,11 +1,11 @@
-"""Calls through a real server and a real channel, on both engines."""
+"""Calls through a real server and a real channel, on all engines."""
 
 from __future__ import annotations
 
 import asyncio
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import grpc
@@ -361,6 +361,35 @@ async def test_abandoned_call_is_cancelled_on_the_server(open_channel: Callable[
     await asyncio.wait_for(files.started.wait(), 10)
     call.cancel()
     await asyncio.wait_for(files.cancelled.wait(), 10)
+
+
+async def test_a_cancelled_write_never_looks_complete(start_server: Callable[..., Any]) -> None:
+    """A worker would commit half a block when its writer is killed."""
+    began: asyncio.Queue[None] = asyncio.Queue()
+    ends: asyncio.Queue[str] = asyncio.Queue()
+
+    class Writes:
+        async def write_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[Any]:
+            try:
+                async for _ in requests:
+                    began.put_nowait(None)
+            except asyncio.CancelledError:
+                ends.put_nowait("cancelled")
+                raise
+            ends.put_nowait("complete")
+            yield block_worker_pb2.WriteResponse()
+
+    server = await start_server(handlers_of(WORKER_SERVICE, Writes()))
+    channel = Channel(f"127.0.0.1:{server.port}")
+    try:
+        for _ in range(20):
+            stream = await channel.stream(method(WORKER_SERVICE, "WriteBlock"), 30)
+            await stream.write(block_worker_pb2.WriteRequest())
+            await asyncio.wait_for(began.get(), 30)
+            stream.cancel()
+            assert await asyncio.wait_for(ends.get(), 30) == "cancelled"
+    finally:
+        await channel.close()
 
 
 async def test_stop_ends_calls_in_flight_with_a_retryable_status(

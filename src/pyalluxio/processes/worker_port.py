@@ -19,7 +19,7 @@ from pyalluxio.wire.direct.call_frames import Offer
 from pyalluxio.wire.groups import GroupMapping
 from pyalluxio.wire.handlers import Handler
 from pyalluxio.wire.options import authenticator, server_options
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import Server
 from pyalluxio.wire.tls import Tls
 
 log = logging.getLogger(__name__)
@@ -66,7 +66,7 @@ async def listen(
         port.number,
         handlers,
         authenticator=authenticator(conf, groups),
-        engine=GRPCIO,
+        engine=conf.enum("alluxio.worker.rpc.engine").lower(),
         options=replace(server_options(conf, "worker", port.tls), shares_port=port.is_shared),
         on_fatal=die,
         times=times,

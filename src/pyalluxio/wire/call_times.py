@@ -1,4 +1,4 @@
-"""Durations and failures of a server's calls, by RPC, for both engines.
+"""Durations and failures of a server's calls, by RPC, for all engines.
 
 A status call takes a few microseconds, so counting must be much faster: calls that are answered in one step of the
 event loop share two clock readings, and count with the duration of the whole step.

@@ -34,7 +34,7 @@ Resolve = Callable[[str], Iterable[str]]
 
 
 class Caller(Protocol):
-    """The data about a caller that both engines have; gRPC's context is one."""
+    """The data about a caller that all engines have; gRPC's context is one."""
 
     def peer(self) -> str: ...
     def auth_context(self) -> Any: ...

@@ -1,4 +1,4 @@
-"""Shared by the two engines: limits, the identity of calls, and the engine interface."""
+"""Shared by the engines: limits, the identity of calls, and the engine interface."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class ServerOptions:
 
 
 class Gate:
-    """Determines the identity of a call, and tracks open request streams; the same for both engines."""
+    """Determines the identity of a call, and tracks open request streams; the same for all engines."""
 
     def __init__(self, authenticator: Authenticator, registry: ChannelRegistry) -> None:
         self.is_enabled = authenticator.is_enabled

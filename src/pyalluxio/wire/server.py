@@ -1,9 +1,9 @@
-"""A gRPC server for a table of handlers, on one of two engines.
+"""A gRPC server for a table of handlers, on one of three engines.
 
 `native` (pygrpc-native) runs HTTP/2 and gRPC outside the GIL and is used for masters; it forwards request streams to a
-grpcio server. `grpcio` supports everything on all platforms, and is used for workers, whose work is mostly streams, and
-for TLS. Both engines call the same handlers and behave in the same way for callers; every test of the wire runs on
-both. Python clients make their unary calls on a second port, see `direct`.
+grpcio server. `asyncio` (`http2`) is used for workers, whose work is mostly streams. `grpcio` is the only one with TLS.
+All engines call the same handlers and behave in the same way for callers; every test of the wire runs on all of
+them. Python clients make their unary calls on a second port, see `direct`.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from pyalluxio.wire.sasl_service import STALE_AFTER_S, Authenticator, SaslServic
 log = logging.getLogger(__name__)
 
 NATIVE = "native"
+ASYNCIO = "asyncio"
 GRPCIO = "grpcio"
 STALE_CHECK_INTERVAL_S = 3600.0
 
@@ -163,8 +164,12 @@ def build_engine(
         from pyalluxio.wire.native_engine import NativeEngine
 
         return NativeEngine(address, handlers, gate, options, on_fatal, times)
+    if name == ASYNCIO:
+        from pyalluxio.wire.http2.engine import AsyncioEngine
+
+        return AsyncioEngine(address, handlers, gate, options, on_fatal, times)
     if name == GRPCIO:
         from pyalluxio.wire.grpcio_engine import GrpcioEngine
 
         return GrpcioEngine(address, handlers, gate, options, on_fatal, times)
-    raise ConfigurationError(f"There is no RPC engine {name!r}; use {NATIVE!r} or {GRPCIO!r}.")
+    raise ConfigurationError(f"There is no RPC engine {name!r}; use {NATIVE!r}, {ASYNCIO!r} or {GRPCIO!r}.")

@@ -45,6 +45,7 @@ OWN_KEYS = {
     "alluxio.web.admin.password.file",
     "alluxio.web.admin.session.timeout",
     "alluxio.web.admin.token",
+    "alluxio.worker.rpc.engine",
     "alluxio.worker.serving.processes",
 }
 

@@ -17,7 +17,7 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import ASYNCIO, Server
 from pyalluxio.worker.cache_requests import CacheRequests
 from pyalluxio.worker.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.local_blocks import LocalBlocks
@@ -196,7 +196,7 @@ async def running_worker(
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
         handlers = Borrower(links[1], service.reads.chunk_bytes_max).handlers(calls)
-    server = Server("127.0.0.1", 0, handlers, engine=GRPCIO)
+    server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO)
     await server.start()
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester"))

@@ -7,7 +7,7 @@ The RPCs are those of 2.9; our masters use additional fields (`raft_journal.prot
                                again
     RequestLatestSnapshotData  {position, offset}  -> description, and chunks from `offset` on, up to a bound
 
-Rule 1: one reply is bounded, so that neither engine buffers data for a slow receiver, and an interrupted receiver can
+Rule 1: one reply is bounded, so that no engine buffers data for a slow receiver, and an interrupted receiver can
         continue where it stopped. The receiver sends requests until it has everything.
 Rule 2: a snapshot that is being sent stays open after a newer one has replaced it, while there are requests for it.
 Rule 3: all data passes the master's pace: clients come first.

@@ -1,0 +1,214 @@
+"""Runs the handler of one stream in a task: gives it the requests, and sends its responses and its status."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import AsyncIterator, Mapping
+from contextlib import aclosing
+from typing import Any, NamedTuple, Protocol
+
+from pyalluxio.errors import InvariantViolated, RemoteProtocolError, Status
+from pyalluxio.obs.request_id import current_request
+from pyalluxio.wire.call_times import CallTimes, now_s
+from pyalluxio.wire.callers import Caller
+from pyalluxio.wire.engine import Fatal, Gate
+from pyalluxio.wire.handlers import Call, Handler, ended_by_server, serialize
+from pyalluxio.wire.http2 import headers
+from pyalluxio.wire.http2.connection import Connection, Stream
+from pyalluxio.wire.http2.messages import PREFIX_BYTES
+from pyalluxio.wire.status import clip, describe
+
+# How much of a message is handed to the socket at once; the client's windows may be gigabytes.
+PORTION_BYTES_MAX = 4 << 20
+# A stream whose client is fast never has to wait, so it gives other calls a turn after sending so much.
+TURN_BYTES = 512 << 10
+
+
+class Services(NamedTuple):
+    """What all calls of a server share; `handlers` are found by their paths."""
+
+    handlers: Mapping[str, Handler]
+    gate: Gate
+    times: CallTimes
+    on_fatal: Fatal
+
+
+class Socket(Caller, Protocol):
+    """The connection of a call.
+
+    is_full  the kernel takes no more bytes for now; every call is woken when it does again
+    """
+
+    connection: Connection
+    is_full: bool
+
+    def flush(self) -> None:
+        """Send the connection's output."""
+
+    def flush_soon(self, added_bytes: int) -> None:
+        """Send it in the loop's next step, or now if it is large."""
+
+
+class ServedCall:
+    """One stream and its task."""
+
+    __slots__ = ("_deadline", "_loop", "_services", "_socket", "_stream", "_turn_bytes", "_waiters", "task")
+
+    def __init__(self, services: Services, socket: Socket, stream: Stream, loop: asyncio.AbstractEventLoop) -> None:
+        self._services = services
+        self._socket = socket
+        self._stream = stream
+        self._loop = loop
+        self._waiters: list[asyncio.Future[None]] = []  # a handler may read its requests in a second task
+        self._turn_bytes = 0
+        timeout_s = stream.headers.timeout_s
+        self._deadline = None if timeout_s is None else loop.call_later(timeout_s, self._expire, timeout_s)
+        self.task = loop.create_task(self._run())
+
+    def wake(self) -> None:
+        """Let the call look at its stream again."""
+        waiters, self._waiters = self._waiters, []
+        for waiter in waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+
+    def fail(self, status: Status, text: str) -> None:
+        """Send an error at once, whatever the handler waits for, and end the handler."""
+        if self._stream.is_open:
+            self._end(headers.failure(status, text))
+            self.task.cancel()
+
+    def close(self) -> None:
+        """Clean up after the task, which may have been cancelled before its first step."""
+        if self._deadline is not None:
+            self._deadline.cancel()
+        if self._stream.is_open:
+            self._end(headers.failure(Status.CANCELLED, "The call was cancelled."))
+        self.wake()
+
+    def _expire(self, timeout_s: float) -> None:
+        self.fail(Status.DEADLINE_EXCEEDED, f"The call was not answered within its deadline of {timeout_s:.3g} s.")
+
+    def _end(self, trailers: bytes) -> None:
+        self._socket.connection.end(self._stream, trailers)
+        self._socket.flush()
+
+    async def _run(self) -> None:
+        path = self._stream.headers.path
+        handler = self._services.handlers.get(path)
+        if handler is None:
+            self._end(headers.failure(Status.UNIMPLEMENTED, clip(f"{path.removeprefix('/')} is not served here.")))
+            return
+        began_s = now_s()
+        try:
+            await self._answer(handler)
+            self._end(headers.OK)
+        except Exception as error:
+            self._failed(handler, error)
+        except asyncio.CancelledError as cancelled:
+            if (reason := ended_by_server(cancelled)) is None:
+                raise
+            self._failed(handler, reason)
+        finally:
+            self._services.times.of(handler.method.name).observe(now_s() - began_s)
+
+    def _failed(self, handler: Handler, error: Exception) -> None:
+        status, text = describe(error, handler.method.path)
+        self._services.times.failed(handler.method.name, status)
+        self._end(headers.failure(status, text))
+        if isinstance(error, InvariantViolated) and self._services.on_fatal is not None:
+            self._services.on_fatal(error)
+
+    async def _answer(self, handler: Handler) -> None:
+        method, gate, request = handler.method, self._services.gate, self._stream.headers
+        call = Call(gate.identify(handler, request.channel_id), request.channel_id, request.metadata, self._socket)
+        current_request.set(call)
+        if method.client_streaming:
+            with gate.stream_open(handler):
+                await self._send_all(handler, handler.function(_Requests(self, handler, gate, call), call))
+            return
+        payload = await self.next_request()
+        if payload is None:
+            raise RemoteProtocolError(f"{method.name} was called without a request.")
+        response = handler.function(handler.parse(payload), call)
+        if method.server_streaming:
+            await self._send_all(handler, response)
+        else:
+            await self._send(serialize(await response if inspect.isawaitable(response) else response))
+
+    # --- requests ---------------------------------------------------------------------------------------------------
+
+    async def next_request(self) -> bytes | None:
+        """Return the next message; None if the client has half-closed the stream."""
+        stream = self._stream
+        while stream.is_open:
+            if stream.requests.complete:
+                payload = self._socket.connection.take_request(stream)
+                self._socket.flush()
+                return payload
+            if stream.requests.failure is not None:
+                raise stream.requests.failure
+            if stream.is_half_closed:
+                return None
+            await self._news()
+        raise asyncio.CancelledError
+
+    def _news(self) -> asyncio.Future[None]:
+        waiter = self._loop.create_future()
+        self._waiters.append(waiter)
+        return waiter
+
+    # --- responses --------------------------------------------------------------------------------------------------
+
+    async def _send_all(self, handler: Handler, responses: Any) -> None:
+        async with aclosing(responses):
+            if not handler.method.server_streaming:
+                found = [response async for response in responses]
+                if len(found) != 1:
+                    raise InvariantViolated(f"{handler.method.path} gave {len(found)} responses to one call.")
+                await self._send(serialize(found[0]))
+                return
+            async for response in responses:
+                await self._send(serialize(response))
+                del response  # the handler may use its memory for the next one
+
+    async def _send(self, message: bytes) -> None:
+        """Return when the kernel has the message, or a small message is on its way there."""
+        socket, stream = self._socket, self._stream
+        sent_bytes, length = 0, PREFIX_BYTES + len(message)
+        while sent_bytes < length or socket.is_full:
+            if not stream.is_open:
+                raise asyncio.CancelledError
+            before = sent_bytes
+            if not socket.is_full:
+                sent_bytes = socket.connection.send(stream, message, sent_bytes, PORTION_BYTES_MAX)
+                socket.flush_soon(sent_bytes - before)
+            if sent_bytes == before:
+                await self._news()
+        self._turn_bytes += max(length, 4096)
+        if self._turn_bytes >= TURN_BYTES:
+            self._turn_bytes = 0
+            await asyncio.sleep(0)
+
+
+class _Requests(NamedTuple):
+    """The messages of a stream; the channel must be authenticated at its start and at its end.
+
+    This is not a generator: a read leaves its requests unfinished, and the loop would close each in a further task.
+    """
+
+    served: ServedCall
+    handler: Handler
+    gate: Gate
+    call: Call
+
+    def __aiter__(self) -> AsyncIterator[Any]:
+        return self
+
+    async def __anext__(self) -> Any:
+        payload = await self.served.next_request()
+        if payload is None:
+            self.gate.identify(self.handler, self.call.channel_id)
+            raise StopAsyncIteration
+        return self.handler.parse(payload)

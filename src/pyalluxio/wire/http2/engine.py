@@ -1,0 +1,245 @@
+"""The engine on the event loop: it serves its sockets itself, without threads, and supports every kind of RPC.
+
+Rule 1: a connection that is lost cancels its calls. One that is silent gets a ping, and is lost if it stays silent.
+Rule 2: calls wait while the socket is full. A client that causes further answers and does not read them is dropped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, cast
+
+from pyalluxio.errors import Status
+from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.engine import Fatal, Gate, ServerOptions
+from pyalluxio.wire.handlers import Handler
+from pyalluxio.wire.http2.calls import PORTION_BYTES_MAX, ServedCall, Services
+from pyalluxio.wire.http2.connection import Connection
+from pyalluxio.wire.http2.frames import Violation
+from pyalluxio.wire.http2.listening import listening_sockets, peer_name
+
+log = logging.getLogger(__name__)
+
+RECEIVE_BYTES = 512 << 10
+# Less than this waits for the loop's next step, so that a small reply and its trailers leave together.
+GATHERED_BYTES = 512 << 10
+FULL_BYTES = 64 << 10
+UNSENT_BYTES_MAX = 2 * PORTION_BYTES_MAX
+SETTINGS_TIMEOUT_S = 20.0
+CANCELLED_WITHIN_S = 1.0
+# How long the last bytes of a connection may take to leave.
+LAST_BYTES_S = 0.25
+TIMER_MIN_S = 0.01
+BACKLOG = 4096
+
+
+class AsyncioEngine:
+    """Serves a table of handlers on the running event loop."""
+
+    def __init__(
+        self,
+        address: str,
+        handlers: Sequence[Handler],
+        gate: Gate,
+        options: ServerOptions,
+        on_fatal: Fatal,
+        times: CallTimes,
+    ) -> None:
+        self.options = options
+        self.services = Services({handler.method.path: handler for handler in handlers}, gate, times, on_fatal)
+        self.clients: set[_Client] = set()
+        self.tasks: set[asyncio.Task[None]] = set()
+        self.is_stopping = False
+        # For all connections: each reads it completely in the step in which it was filled.
+        self.buffer = memoryview(bytearray(RECEIVE_BYTES))
+        self._address = address
+        self._servers: list[asyncio.Server] = []
+
+    async def start(self) -> int:
+        loop = asyncio.get_running_loop()
+        sockets = listening_sockets(self._address, shares_port=self.options.shares_port)
+        port: int = sockets[0].getsockname()[1]
+        for each in sockets:
+            self._servers.append(await loop.create_server(partial(_Client, self, loop), sock=each, backlog=BACKLOG))
+        return port
+
+    async def stop(self, grace_s: float) -> None:
+        self.is_stopping = True
+        for server in self._servers:
+            server.close()
+        for client in list(self.clients):
+            client.go_away()
+        if self.tasks:
+            await asyncio.wait(self.tasks, timeout=grace_s)
+        clients = list(self.clients)
+        for client in clients:
+            client.close(Status.UNAVAILABLE, "The server is stopping.")
+        if waits := [*self.tasks, *(client.is_lost for client in clients)]:
+            await asyncio.wait(waits, timeout=CANCELLED_WITHIN_S)
+
+
+class _Client(asyncio.BufferedProtocol):
+    """One connection: the `Socket` of its calls, and their `Caller`."""
+
+    _transport: asyncio.Transport
+    _timer: asyncio.TimerHandle
+
+    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop) -> None:
+        options = engine.options
+        self.connection = Connection(options.inbound_message_bytes_max, options.concurrent_streams_max)
+        self.is_full = False
+        self.is_lost: asyncio.Future[None] = loop.create_future()
+        self._engine = engine
+        self._loop = loop
+        self._calls: dict[int, ServedCall] = {}
+        self._peer = ""
+        self._gathered_bytes = 0
+        self._flushing: asyncio.Handle | None = None
+        self._is_closing = False
+        self._heard_s = 0.0
+
+    def peer(self) -> str:
+        return self._peer
+
+    def auth_context(self) -> Any:
+        return {}
+
+    # --- the socket -------------------------------------------------------------------------------------------------
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        self._transport.set_write_buffer_limits(FULL_BYTES, 0)
+        self._peer = peer_name(transport.get_extra_info("peername"))
+        self._timer = self._loop.call_later(SETTINGS_TIMEOUT_S, self._drop, "it has not begun to speak HTTP/2")
+        self._engine.clients.add(self)
+        self.flush()
+        if self._engine.is_stopping:
+            self.go_away()
+            self.close(Status.UNAVAILABLE, "The server is stopping.")
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._engine.buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if self._is_closing:
+            return
+        self._heard_s, had_settings = self._loop.time(), self.connection.has_settings
+        try:
+            streams = self.connection.receive(self._engine.buffer[:nbytes])
+        except Violation as violation:
+            # Port scans and health checks do not even begin with settings.
+            level = logging.WARNING if self.connection.has_settings else logging.DEBUG
+            log.log(level, "The connection from %s is closed. %s", self._peer, violation)
+            self.connection.go_away(violation.code, str(violation))
+            self.close(Status.INTERNAL, str(violation))
+            return
+        if not had_settings and self.connection.has_settings:
+            self._check()
+        for stream in streams:
+            call = self._calls.get(stream.id)
+            if call is None:
+                if stream.is_open:
+                    call = self._calls[stream.id] = ServedCall(self._engine.services, self, stream, self._loop)
+                    self._engine.tasks.add(call.task)
+                    call.task.add_done_callback(partial(self._ended, stream.id))
+            elif stream.is_open:
+                call.wake()
+            else:
+                call.task.cancel()
+        if not self._gathered_bytes and len(output := self.connection.output) > 1:
+            output[:] = [b"".join(output)]  # many small answers take less memory in one piece
+        self.flush()
+        if self.is_full and self._transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
+            self._drop(f"it does not read the {UNSENT_BYTES_MAX} bytes that wait for it")
+
+    def _ended(self, stream_id: int, task: asyncio.Task[None]) -> None:
+        self._engine.tasks.discard(task)
+        self._calls.pop(stream_id).close()
+
+    def flush_soon(self, added_bytes: int) -> None:
+        self._gathered_bytes += added_bytes
+        if self._gathered_bytes >= GATHERED_BYTES:
+            self.flush()
+        elif self._flushing is None:
+            self._flushing = self._loop.call_soon(self.flush)
+
+    def flush(self) -> None:
+        if self._flushing is not None:
+            self._flushing.cancel()
+            self._flushing = None
+        output = self.connection.output
+        if output:
+            self.connection.output, self._gathered_bytes = [], 0
+            if not self._is_closing and not self._transport.is_closing():
+                self._transport.writelines(output)
+
+    def pause_writing(self) -> None:
+        self.is_full = True
+
+    def resume_writing(self) -> None:
+        self.is_full = False
+        for call in self._calls.values():
+            call.wake()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._is_closing = True
+        self._timer.cancel()
+        self._engine.clients.discard(self)
+        self._end_calls(Status.CANCELLED, "The connection is lost.")
+        self.is_lost.set_result(None)
+
+    def eof_received(self) -> None:
+        self._transport.abort()  # closing would wait for a client that reads nothing more
+
+    # --- ending it --------------------------------------------------------------------------------------------------
+
+    def go_away(self) -> None:
+        self.connection.go_away()
+        self.flush()
+
+    def close(self, status: Status, text: str) -> None:
+        """End the calls with an error, and disconnect when the client has got that."""
+        self._end_calls(status, text)
+        self.flush()
+        if not self._is_closing and not self._transport.is_closing():
+            self._is_closing = True
+            # Closing a socket with unread bytes would discard the unsent ones.
+            with suppress(OSError):  # the client has disconnected already
+                self._transport.write_eof()
+            self._set_timer(LAST_BYTES_S, self._transport.abort)
+
+    def _end_calls(self, status: Status, text: str) -> None:
+        for call in self._calls.values():
+            call.fail(status, text)
+
+    def _drop(self, why: str) -> None:
+        log.log(logging.INFO if self._calls else logging.DEBUG, "The client at %s is dropped: %s.", self._peer, why)
+        self._transport.abort()
+
+    def _check(self) -> None:
+        """Send a ping if nothing has arrived for the keepalive time."""
+        options = self._engine.options
+        left_s = self._heard_s + options.keepalive_time_ms / 1000 - self._loop.time()
+        if left_s > 0:
+            self._set_timer(max(left_s, TIMER_MIN_S), self._check)
+        else:
+            self.connection.ping()
+            self.flush()
+            self._set_timer(options.keepalive_timeout_ms / 1000, partial(self._check_answer, self._heard_s))
+
+    def _check_answer(self, heard_before_s: float, *, is_last: bool = False) -> None:
+        if self._heard_s > heard_before_s:
+            self._check()
+        elif is_last:
+            self._drop(f"it has not answered a ping for {self._engine.options.keepalive_timeout_ms / 1000:g} s")
+        else:
+            # If this process was paused, the answer has arrived and was not read yet.
+            self._set_timer(LAST_BYTES_S, partial(self._check_answer, heard_before_s, is_last=True))
+
+    def _set_timer(self, delay_s: float, callback: Callable[[], None]) -> None:
+        self._timer.cancel()
+        self._timer = self._loop.call_later(delay_s, callback)

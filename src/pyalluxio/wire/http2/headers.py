@@ -1,0 +1,93 @@
+"""The headers of gRPC's requests and replies. The library hpack compresses them."""
+
+from __future__ import annotations
+
+import logging
+import re
+from typing import Final, NamedTuple
+from urllib.parse import quote
+
+from hpack import Decoder, Encoder, HPACKError
+
+from pyalluxio.errors import Status
+from pyalluxio.wire.http2.frames import COMPRESSION_ERROR, Violation
+from pyalluxio.wire.sasl import CHANNEL_ID_HEADER
+
+# At the level DEBUG it would log every header, and a channel's id is a secret.
+logging.getLogger("hpack").setLevel(logging.INFO)
+
+HEADER_BYTES_MAX: Final = 32 << 10
+# Begins the first block of a connection: replies use no table, so the size that a client allows for it does not matter.
+WITHOUT_TABLE: Final = b"\x20"
+
+_KNOWN_BLOCKS_MAX = 32
+# A block that only refers to entries of the table, and so leaves it as it is.
+_ONLY_REFERENCES = re.compile(rb"[\x81-\xfe]{1,64}")
+_TIMEOUT = re.compile(r"([0-9]{1,8})([HMSmun])")
+_UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
+_CONTENT_TYPE = "application/grpc"
+
+
+class RequestHeaders(NamedTuple):
+    """metadata  the headers that are not part of HTTP or gRPC"""
+
+    path: str
+    is_grpc: bool
+    channel_id: str | None
+    timeout_s: float | None
+    metadata: tuple[tuple[str, str], ...]
+
+
+class HeaderReader:
+    """Reads the header blocks of one connection, all of them and in their order.
+
+    An official client sends the same few bytes for each read of a block. They are decoded once.
+    """
+
+    def __init__(self) -> None:
+        self._decoder = Decoder(HEADER_BYTES_MAX)
+        self._known: dict[bytes, RequestHeaders] = {}
+
+    def read(self, block: bytes) -> RequestHeaders:
+        """Raises Violation: the block is damaged, or expands to more than `HEADER_BYTES_MAX`."""
+        headers = self._known.get(block)
+        if headers is not None:
+            return headers
+        try:
+            pairs = self._decoder.decode(block, raw=True)
+        except HPACKError as error:
+            raise Violation(COMPRESSION_ERROR, f"The headers of a call cannot be read: {error}") from error
+        headers = _request([(name.decode("latin-1"), value.decode("latin-1")) for name, value in pairs])
+        if not _ONLY_REFERENCES.fullmatch(block):
+            self._known.clear()
+        elif len(self._known) < _KNOWN_BLOCKS_MAX:
+            self._known[block] = headers
+        return headers
+
+
+def _request(pairs: list[tuple[str, str]]) -> RequestHeaders:
+    value_of = dict(reversed(pairs)).get
+    timeout = _TIMEOUT.fullmatch(value_of("grpc-timeout", ""))
+    return RequestHeaders(
+        value_of(":path", ""),
+        value_of(":method") == "POST" and value_of("content-type", "").startswith(_CONTENT_TYPE),
+        value_of(CHANNEL_ID_HEADER),
+        None if timeout is None else int(timeout[1]) * _UNITS_S[timeout[2]],
+        tuple(
+            pair for pair in pairs if not pair[0].startswith((":", "grpc-")) and pair[0] not in ("te", "content-type")
+        ),
+    )
+
+
+def _block(*pairs: tuple[str, str]) -> bytes:
+    return Encoder().encode([(name, value, True) for name, value in pairs], huffman=False)  # True: not into the table
+
+
+REPLY: Final = _block((":status", "200"), ("content-type", _CONTENT_TYPE))
+NOT_GRPC: Final = _block((":status", "415"))
+OK: Final = _block(("grpc-status", "0"))
+
+
+def failure(status: Status, text: str) -> bytes:
+    """Return the trailers of a call that failed; `text` has been clipped."""
+    return _block(("grpc-status", str(int(status))), ("grpc-message", quote(text, safe="/,:()")))

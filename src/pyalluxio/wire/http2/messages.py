@@ -1,0 +1,75 @@
+"""Collects the messages of a request from pieces of any size. Each message has a flag and its length before it."""
+
+from __future__ import annotations
+
+import io
+from collections import deque
+from typing import Final
+
+from pyalluxio.errors import AlluxioError, RemoteProtocolError, ResourceExhausted, Unimplemented
+
+PREFIX_BYTES: Final = 5
+# Memory is taken for up to so many times the bytes that have arrived, whatever length a message claims.
+_GROWTH = 64
+
+
+def prefix(length: int) -> bytes:
+    """Return what comes before a message that is not compressed."""
+    return length.to_bytes(PREFIX_BYTES)
+
+
+class MessageReader:
+    """The messages of one stream. After a `failure`, which follows those that are `complete`, nothing more is read."""
+
+    __slots__ = ("_bytes_max", "_capacity", "_length", "_message", "_prefix", "complete", "failure")
+
+    def __init__(self, bytes_max: int) -> None:
+        self.complete: deque[bytes] = deque()
+        self.failure: AlluxioError | None = None
+        self._bytes_max = bytes_max
+        self._prefix = b""
+        self._message: io.BytesIO | None = None  # gives its content away without a copy
+        self._length = 0
+        self._capacity = 0
+
+    def add(self, data: memoryview) -> None:
+        """Copy the next bytes of the stream."""
+        while data and self.failure is None:
+            data = self._begin(data) if self._message is None else self._continue(self._message, data)
+
+    def end(self) -> None:
+        """Note that the stream has no further bytes."""
+        if self.failure is None and (self._prefix or self._message is not None):
+            self.failure = RemoteProtocolError("The request ended in the middle of a message.")
+
+    def _begin(self, data: memoryview) -> memoryview:
+        missing = PREFIX_BYTES - len(self._prefix)
+        self._prefix += data[:missing]
+        data = data[missing:]
+        if len(self._prefix) < PREFIX_BYTES:
+            return data
+        is_compressed, length, self._prefix = self._prefix[0], int.from_bytes(self._prefix[1:]), b""
+        if is_compressed:
+            self.failure = Unimplemented("This server does not accept compressed messages; switch compression off.")
+        elif length > self._bytes_max:
+            self.failure = ResourceExhausted(f"The message of {length} bytes is larger than {self._bytes_max} bytes.")
+        elif length <= len(data):
+            self.complete.append(bytes(data[:length]))
+            return data[length:]
+        else:
+            self._message, self._length, self._capacity = io.BytesIO(), length, 0
+        return data
+
+    def _continue(self, message: io.BytesIO, data: memoryview) -> memoryview:
+        position = message.tell()
+        end = min(position + len(data), self._length)
+        if end > self._capacity:
+            self._capacity = min(end * _GROWTH, self._length)
+            message.seek(self._capacity - 1)
+            message.write(b"\0")
+            message.seek(position)
+        message.write(data[: end - position])
+        if end == self._length:
+            self.complete.append(message.getvalue())
+            self._message = None
+        return data[end - position :]

@@ -1,0 +1,246 @@
+"""The sockets of the workers' engine, on the event loop of production: clients that vanish, stall or are not gRPC."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import socket
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+import pytest
+import uvloop
+
+from pyalluxio.errors import Status
+from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.handlers import Call, handlers_of
+from pyalluxio.wire.http2 import engine, frames
+from pyalluxio.wire.http2.listening import peer_name
+from pyalluxio.wire.sasl_service import Authenticator
+from pyalluxio.wire.server import ASYNCIO, Server
+from tests.wire.conftest import WORKER_SERVICE
+from tests.wire.http2_client import Client, framed
+
+MB = 1 << 20
+READ, WRITE = f"/{WORKER_SERVICE}/ReadBlock", f"/{WORKER_SERVICE}/WriteBlock"
+WITHIN_S = 20
+
+
+def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    @functools.wraps(test)
+    def run(*arguments: Any, **named: Any) -> None:
+        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+            runner.run(asyncio.wait_for(test(*arguments, **named), WITHIN_S))
+
+    return run
+
+
+class Blocks:
+    """Reads never end. `ends` gets "committed" or "given up" for each call."""
+
+    raw_requests = frozenset({"ReadBlock", "WriteBlock"})
+
+    def __init__(self) -> None:
+        self.began: asyncio.Queue[Call] = asyncio.Queue()
+        self.ends: asyncio.Queue[str] = asyncio.Queue()
+        self.chunk_count = 0
+
+    async def read_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
+        self.began.put_nowait(call)
+        try:
+            while True:
+                self.chunk_count += 1
+                yield bytes(MB)
+        finally:
+            self.ends.put_nowait("given up")
+
+    async def write_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
+        self.began.put_nowait(call)
+        end = "given up"
+        try:
+            async for _ in requests:
+                pass
+            end = "committed"
+            yield b""
+        finally:
+            self.ends.put_nowait(end)
+
+
+class Peer(Client):
+    """A client with a socket."""
+
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+
+    def flush(self) -> None:
+        self.writer.write(self.h2.data_to_send())
+
+    async def until(self, condition: Callable[[], object]) -> None:
+        """Talk to the server until the condition holds."""
+        self.flush()
+        while not condition():
+            data = await self.reader.read(MB)
+            assert data, "the server has disconnected"
+            self.receive(data)
+            if self.goodbye is None:
+                self.flush()
+
+
+@asynccontextmanager
+async def served(host: str = "127.0.0.1", **options: Any) -> AsyncIterator[tuple[Blocks, Callable[..., Any], Server]]:
+    blocks, peers = Blocks(), []
+    server = Server(
+        host,
+        0,
+        handlers_of(WORKER_SERVICE, blocks),
+        authenticator=Authenticator("NOSASL"),
+        engine=ASYNCIO,
+        options=ServerOptions(**options),
+    )
+
+    async def connect(address: str = "127.0.0.1", **settings: int) -> Peer:
+        peer = Peer(**settings)
+        peer.reader, peer.writer = await asyncio.open_connection(address, server.port)
+        peers.append(peer)
+        return peer
+
+    await server.start()
+    try:
+        yield blocks, connect, server
+    finally:
+        for peer in peers:
+            peer.writer.transport.abort()
+        await server.stop(0.1)
+
+
+async def ask_a_few_times(peer: Peer, count: int = 30) -> None:
+    for _ in range(count):
+        stream_id = peer.begin("/no/Such")
+        await peer.until(lambda: stream_id in peer.ended)  # noqa: B023
+
+
+@pytest.mark.parametrize("how", ["reset", "close", "abort", "cut", "violation", "deadline"])
+@on_uvloop
+async def test_only_a_half_close_commits_a_write(how: str) -> None:
+    """Half a block would be served as a whole one."""
+    async with served() as (blocks, connect, _):
+        peer = await connect()
+        stream_id = peer.begin(WRITE, **({"grpc_timeout": "300m"} if how == "deadline" else {}))
+        peer.send(stream_id, framed(b"chunk"))
+        peer.flush()
+        await blocks.began.get()
+        if how == "reset":
+            peer.h2.reset_stream(stream_id)
+        elif how == "cut":
+            peer.h2.send_data(stream_id, framed(b"chunk")[:-1], end_stream=True)
+        peer.flush()
+        if how == "close":
+            peer.writer.write_eof()
+        elif how == "abort":
+            peer.writer.transport.abort()
+        elif how == "violation":
+            peer.writer.write(frames.frame(frames.PING, 0, 0))
+        elif how == "deadline":
+            await peer.until(lambda: peer.ended)
+            assert peer.headers[stream_id]["grpc-status"] == str(int(Status.DEADLINE_EXCEEDED))
+        assert await blocks.ends.get() == "given up"
+        other = await connect()
+        other.h2.send_data(other.begin(WRITE), framed(b"chunk"), end_stream=True)
+        await other.until(lambda: other.ended)
+        assert await blocks.ends.get() == "committed"
+
+
+@on_uvloop
+async def test_a_silent_client_is_dropped_and_one_that_answers_pings_is_not() -> None:
+    """The blocks of a host that lost power would stay locked forever."""
+    async with served(keepalive_time_ms=50, keepalive_timeout_ms=500) as (blocks, connect, _):
+        silent, alive = await connect(), await connect()
+        silent.begin(WRITE)
+        silent.flush()
+        stream_id = alive.begin(WRITE)
+        await alive.until(lambda: alive.pings >= 3)
+        assert await blocks.ends.get() == "given up"
+        alive.h2.end_stream(stream_id)
+        await alive.until(lambda: alive.ended)
+        assert await blocks.ends.get() == "committed"
+
+
+@pytest.mark.parametrize("window_bytes", [65_535, frames.NUMBER_MAX], ids=["closed window", "full socket"])
+@on_uvloop
+async def test_a_reader_that_stalls_holds_a_few_chunks_and_can_go_on(window_bytes: int) -> None:
+    """A paused job would fill the worker's memory with its whole file."""
+    async with served() as (blocks, connect, _):
+        slow = await connect(window_bytes=window_bytes)
+        slow.h2.increment_flow_control_window(1 << 30)
+        stream_id = slow.begin(READ)
+        slow.flush()
+        await blocks.began.get()
+        await ask_a_few_times(await connect(), 200)
+        assert blocks.chunk_count <= 16  # most of them are in the kernel's buffers
+        if window_bytes < MB:
+            slow.h2.increment_flow_control_window(100 * MB, stream_id)
+        await slow.until(lambda: len(slow.bodies[stream_id]) > 30 * MB)
+        assert slow.bodies[stream_id][: 30 * (MB + 5)].startswith(framed(*[bytes(MB)] * 28))
+        slow.writer.transport.abort()
+        assert await blocks.ends.get() == "given up"
+
+
+@on_uvloop
+async def test_a_client_that_never_reads_its_answers_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engine, "UNSENT_BYTES_MAX", 128 << 10)
+    async with served() as (blocks, connect, _):
+        peer = await connect()
+        peer.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        peer.begin(WRITE)
+        peer.flush()
+        with suppress(ConnectionError):
+            while blocks.ends.empty() and not peer.writer.is_closing():
+                peer.writer.write(frames.frame(frames.PING, 0, 0, bytes(8)) * 10_000)
+                await peer.writer.drain()
+                await asyncio.sleep(0)
+        assert await blocks.ends.get() == "given up"
+
+
+@pytest.mark.parametrize("sent", [b"", b"GET / HTTP/1.1\r\n", b"\x16\x03\x01\x02\x00", frames.PREFACE])
+@on_uvloop
+async def test_other_protocols_are_disconnected(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Port scans and health checks would use up the worker's descriptors."""
+    is_undecided = frames.PREFACE.startswith(sent)
+    monkeypatch.setattr(engine, "SETTINGS_TIMEOUT_S", 0.1 if is_undecided else 2 * WITHIN_S)
+    async with served() as (_, connect, _):
+        peer = await connect()
+        peer.writer.write(sent)
+        assert (b"This port speaks gRPC" in await peer.reader.read()) != is_undecided
+
+
+@on_uvloop
+async def test_a_stalled_reader_does_not_delay_the_stop() -> None:
+    async with served() as (blocks, connect, server):
+        slow = await connect(window_bytes=frames.NUMBER_MAX)
+        slow.h2.increment_flow_control_window(1 << 30)
+        slow.begin(READ)
+        slow.flush()
+        await blocks.began.get()
+        await server.stop(0.1)
+        assert blocks.ends.get_nowait() == "given up"
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
+@on_uvloop
+async def test_all_addresses_include_ipv6(address: str) -> None:
+    """A name that resolves to IPv6 first reaches a worker with the default bind host."""
+    if address == "::1":
+        try:
+            socket.create_server((address, 0), family=socket.AF_INET6).close()
+        except OSError:
+            pytest.skip("this host has no IPv6")
+    async with served("0.0.0.0") as (blocks, connect, _):
+        peer = await connect(address)
+        peer.begin(WRITE)
+        peer.flush()
+        caller = (await blocks.began.get()).caller
+        port = peer.writer.get_extra_info("sockname")[1]
+        assert caller is not None
+        assert caller.peer() == (f"ipv6:%5B::1%5D:{port}" if address == "::1" else f"ipv4:{address}:{port}")
+    assert peer_name(None) == ""
