@@ -8,12 +8,14 @@ calls to the leader, each with the same body, made by h2load over one connection
 
     set      SetAttribute of a value of 200 bytes on one file: one journal entry, the partner of etcd's put
     replace  CreateFile that replaces a file: two journal entries, of about 200 bytes together
+    status   GetStatus of that file: the part of a call that is not its commit
     etcd     KV/Put of 200 bytes to one key
 
 h2load counts any answer as a success, since gRPC sends errors in trailers. But errors have no body, so the number of
 body bytes shows whether every write succeeded. CPU is the time of all three processes of a side per write, and the
 leader's part of it, for its event loop and its other threads. The last column is the most memory that the leader
-has used since its start; the goal is less than 120 MB. Run it on an otherwise idle machine.
+has used since its start; the goal is less than 120 MB. The yardstick is that of small_calls.py. Run it on an otherwise
+idle machine.
 """
 
 from __future__ import annotations
@@ -35,12 +37,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from pathlib import Path
 
+from small_calls import yardstick_ms
+
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.gen.common_pb2 import PMode
 from pyalluxio.wire.gen.file_system_master_pb2 import (
     CreateFilePOptions,
     CreateFilePRequest,
+    GetStatusPRequest,
     SetAttributePOptions,
     SetAttributePRequest,
     WritePType,
@@ -108,7 +113,7 @@ class Ours(Side):
     rpc: str
 
     @abstractmethod
-    def request(self) -> CreateFilePRequest | SetAttributePRequest: ...
+    def request(self) -> CreateFilePRequest | SetAttributePRequest | GetStatusPRequest: ...
 
     def start(self) -> None:
         command = [ROOT / "bin/alluxio", "process", "start", "local", "--masters", str(MEMBERS), "--json"]
@@ -166,6 +171,15 @@ class Replace(Ours):
 
     def request(self) -> CreateFilePRequest:
         return create_request()
+
+
+class Status(Ours):
+    """A call that changes nothing."""
+
+    name, rpc = "status", "GetStatus"
+
+    def request(self) -> GetStatusPRequest:
+        return GetStatusPRequest(path=BENCH_PATH)
 
 
 class Etcd(Side):
@@ -294,10 +308,10 @@ def main() -> None:
     parser.add_argument("--requests", type=int, default=10_000, help="writes with the most in flight")
     parser.add_argument("--in-flight", default="1,32,128")
     parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--only", default="etcd,set,replace")
+    parser.add_argument("--only", default="etcd,set,replace,status")
     parser.add_argument("--folder", type=Path, help="where the logs are written (default: a temporary folder)")
     arguments = parser.parse_args()
-    sides = [side for side in (Etcd, Set, Replace) if side.name in arguments.only.split(",")]
+    sides = [side for side in (Etcd, Set, Replace, Status) if side.name in arguments.only.split(",")]
     if shutil.which("h2load") is None:
         raise SystemExit("h2load is not installed: apt-get install nghttp2-client")
     if Etcd in sides and (shutil.which("etcd") is None or shutil.which("etcdctl") is None):
@@ -305,6 +319,8 @@ def main() -> None:
         sides.remove(Etcd)
     depths = [int(text) for text in arguments.in_flight.split(",")]
     rows: dict[tuple[str, int], list[Row]] = {}
+    with tempfile.TemporaryDirectory(dir=arguments.folder) as folder:
+        print(f"yardstick: {yardstick_ms(Path(folder), 2000):.2f} ms")
     for number in range(arguments.rounds):
         for kind in sides:
             with tempfile.TemporaryDirectory(dir=arguments.folder, prefix=f"bench-{kind.name}-") as folder:
@@ -314,7 +330,7 @@ def main() -> None:
                     side.start()
                     for in_flight in depths:
                         # A short warm-up, since the first calls of a process are slower.
-                        requests = max(200, arguments.requests * in_flight // max(depths))
+                        requests = max(2000, arguments.requests * in_flight // max(depths))
                         measure(side, in_flight, requests // 10)
                         rows.setdefault((kind.name, in_flight), []).append(measure(side, in_flight, requests))
                 finally:
