@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import os
 import socket
+import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from typing import Any
@@ -19,6 +21,7 @@ from pyalluxio.wire.http2 import engine, frames
 from pyalluxio.wire.http2.listening import peer_name
 from pyalluxio.wire.sasl_service import Authenticator
 from pyalluxio.wire.server import ASYNCIO, Server
+from tests.waiting import pace, wait_until
 from tests.wire.conftest import WORKER_SERVICE
 from tests.wire.http2_client import Client, framed
 
@@ -37,7 +40,7 @@ def on_uvloop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., N
 
 
 class Blocks:
-    """Reads never end. `ends` gets "committed" or "given up" for each call."""
+    """Reads end after `chunks_max`. `ends` gets "committed" or "given up" for each call."""
 
     raw_requests = frozenset({"ReadBlock", "WriteBlock"})
 
@@ -45,11 +48,12 @@ class Blocks:
         self.began: asyncio.Queue[Call] = asyncio.Queue()
         self.ends: asyncio.Queue[str] = asyncio.Queue()
         self.chunk_count = 0
+        self.chunks_max = 1 << 30
 
     async def read_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
         self.began.put_nowait(call)
         try:
-            while True:
+            while self.chunk_count < self.chunks_max:
                 self.chunk_count += 1
                 yield bytes(MB)
         finally:
@@ -186,6 +190,27 @@ async def test_a_reader_that_stalls_holds_a_few_chunks_and_can_go_on(window_byte
         assert await blocks.ends.get() == "given up"
 
 
+@pytest.mark.parametrize("limit", ["socket", "window"])
+@on_uvloop
+async def test_the_readers_of_one_connection_take_turns(limit: str) -> None:
+    """On a slow network the first readers of a client took everything, and the others ran into their timeouts."""
+    async with served() as (_, connect, _):
+        peer = await connect(window_bytes=frames.NUMBER_MAX, frame_bytes=MB)
+        peer.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+        if limit == "socket":
+            peer.h2.increment_flow_control_window(1 << 30)
+        streams = [peer.begin(READ) for _ in range(8)]
+
+        def has_enough() -> bool:
+            if peer.h2.inbound_flow_control_window == 0:
+                peer.h2.increment_flow_control_window(300_000)
+                peer.flush()
+            return sum(map(len, peer.bodies.values())) >= 64 * MB
+
+        await peer.until(has_enough)
+        assert min(len(peer.bodies[stream_id]) for stream_id in streams) >= 5 * MB
+
+
 @on_uvloop
 async def test_a_client_that_never_reads_its_answers_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engine, "UNSENT_BYTES_MAX", 128 << 10)
@@ -224,6 +249,47 @@ async def test_a_stalled_reader_does_not_delay_the_stop() -> None:
         await blocks.began.get()
         await server.stop(0.1)
         assert blocks.ends.get_nowait() == "given up"
+
+
+@on_uvloop
+async def test_a_stopping_server_refuses_new_calls_and_delivers_its_last_reply(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A reader on a slow network lost the end of its block, which the kernel had not sent yet."""
+    monkeypatch.setattr(engine, "LAST_BYTES_S", 0.05)
+    async with served() as (blocks, connect, server):
+        blocks.chunks_max = 2
+        peer = await connect(window_bytes=frames.NUMBER_MAX)
+        peer.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
+        peer.h2.increment_flow_control_window(1 << 30)
+        stream_id = peer.begin(READ)
+        peer.flush()
+        await blocks.began.get()
+        stopping, received = asyncio.create_task(server.stop(WITHIN_S)), b""
+        while data := await peer.reader.read(32 << 10):
+            received += data
+            peer.writer.write(frames.window_update(0, len(data)))  # a closed socket would answer with a reset
+            await pace(0.01)
+        goodbye = frames.go_away(stream_id, frames.NO_ERROR, "")
+        assert goodbye in received
+        peer.receive(received.replace(goodbye, b""))  # h2 takes nothing after it
+        assert (peer.bodies[stream_id], peer.ended) == (framed(bytes(MB), bytes(MB)), {stream_id})
+        await stopping
+
+
+@on_uvloop
+async def test_a_paused_server_reads_the_answer_to_its_ping_before_it_gives_up() -> None:
+    """A worker that was frozen for a minute would drop all its clients."""
+    async with served(keepalive_time_ms=50, keepalive_timeout_ms=200) as (blocks, connect, _):
+        peer = await connect()
+        stream_id = peer.begin(WRITE)
+        peer.flush()
+        while not peer.pings:
+            peer.receive(await peer.reader.read(MB))
+        os.write(peer.writer.get_extra_info("socket").fileno(), peer.h2.data_to_send())
+        overdue_s = time.monotonic() + 0.3
+        wait_until(lambda: time.monotonic() > overdue_s)  # this blocks the server's loop
+        peer.h2.end_stream(stream_id)
+        await peer.until(lambda: peer.ended)
+        assert await blocks.ends.get() == "committed"
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])

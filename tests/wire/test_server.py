@@ -19,6 +19,7 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     Internal,
     InvalidArgument,
+    InvariantViolated,
     NotFound,
     ResourceExhausted,
     Unauthenticated,
@@ -390,6 +391,38 @@ async def test_a_cancelled_write_never_looks_complete(start_server: Callable[...
             assert await asyncio.wait_for(ends.get(), 30) == "cancelled"
     finally:
         await channel.close()
+
+
+async def test_a_write_fails_if_its_channel_ends_before_it(
+    server: Server, open_channel: Callable[..., Channel]
+) -> None:
+    """Data would be committed for a user who is no longer authenticated."""
+    channel = open_channel()
+    stream = await channel.stream(WRITE, 60)
+    await stream.write(block_worker_pb2.WriteRequest())
+    await until(lambda: server._gate.has_streams)
+    server.registry.forget(channel.channel_id)
+    await stream.done_writing()
+    with pytest.raises(Unauthenticated):
+        await stream.read()
+
+
+async def test_a_broken_invariant_is_reported_to_the_process(start_server: Callable[..., Any]) -> None:
+    """It has to end; otherwise it could serve wrong data."""
+
+    class Broken:
+        def exists(self, request: Any, call: Any) -> Any:
+            raise InvariantViolated("two owners")
+
+    reported: list[Exception] = []
+    server = await start_server(handlers_of(EXISTS.service, Broken()), on_fatal=reported.append)
+    channel = Channel(f"127.0.0.1:{server.port}")
+    try:
+        with pytest.raises(Internal, match="two owners"):
+            await channel.unary(EXISTS, file_system_master_pb2.ExistsPRequest(), 30)
+    finally:
+        await channel.close()
+    assert [str(error) for error in reported] == ["two owners"]
 
 
 async def test_stop_ends_calls_in_flight_with_a_retryable_status(

@@ -19,10 +19,10 @@ from pyalluxio.wire.http2.connection import Connection, Stream
 from pyalluxio.wire.http2.messages import PREFIX_BYTES
 from pyalluxio.wire.status import clip, describe
 
-# How much of a message is handed to the socket at once; the client's windows may be gigabytes.
-PORTION_BYTES_MAX = 4 << 20
-# A stream whose client is fast never has to wait, so it gives other calls a turn after sending so much.
-TURN_BYTES = 512 << 10
+# How much of a message is handed to the socket in one turn: a usual chunk with its prefixes.
+PORTION_BYTES_MAX = (1 << 20) + 1024
+# A stream whose client is fast never has to wait, so it lets the loop do other work after sending so much.
+STEP_BYTES = 512 << 10
 
 
 class Services(NamedTuple):
@@ -37,11 +37,13 @@ class Services(NamedTuple):
 class Socket(Caller, Protocol):
     """The connection of a call.
 
-    is_full  the kernel takes no more bytes for now; every call is woken when it does again
+    turn      held while a call sends; calls get it in the order in which they asked, so a slow network starves none
+    has_room  not set while the kernel takes no more bytes
     """
 
     connection: Connection
-    is_full: bool
+    turn: asyncio.Lock
+    has_room: asyncio.Event
 
     def flush(self) -> None:
         """Send the connection's output."""
@@ -53,7 +55,7 @@ class Socket(Caller, Protocol):
 class ServedCall:
     """One stream and its task."""
 
-    __slots__ = ("_deadline", "_loop", "_services", "_socket", "_stream", "_turn_bytes", "_waiters", "task")
+    __slots__ = ("_deadline", "_loop", "_services", "_socket", "_step_bytes", "_stream", "_waiters", "task")
 
     def __init__(self, services: Services, socket: Socket, stream: Stream, loop: asyncio.AbstractEventLoop) -> None:
         self._services = services
@@ -61,7 +63,7 @@ class ServedCall:
         self._stream = stream
         self._loop = loop
         self._waiters: list[asyncio.Future[None]] = []  # a handler may read its requests in a second task
-        self._turn_bytes = 0
+        self._step_bytes = 0
         timeout_s = stream.headers.timeout_s
         self._deadline = None if timeout_s is None else loop.call_later(timeout_s, self._expire, timeout_s)
         self.task = loop.create_task(self._run())
@@ -177,18 +179,21 @@ class ServedCall:
         """Return when the kernel has the message, or a small message is on its way there."""
         socket, stream = self._socket, self._stream
         sent_bytes, length = 0, PREFIX_BYTES + len(message)
-        while sent_bytes < length or socket.is_full:
-            if not stream.is_open:
-                raise asyncio.CancelledError
+        while sent_bytes < length:
             before = sent_bytes
-            if not socket.is_full:
+            async with socket.turn:
+                await socket.has_room.wait()
+                if not stream.is_open:
+                    raise asyncio.CancelledError
                 sent_bytes = socket.connection.send(stream, message, sent_bytes, PORTION_BYTES_MAX)
                 socket.flush_soon(sent_bytes - before)
+                if sent_bytes > before:
+                    await socket.has_room.wait()
             if sent_bytes == before:
                 await self._news()
-        self._turn_bytes += max(length, 4096)
-        if self._turn_bytes >= TURN_BYTES:
-            self._turn_bytes = 0
+        self._step_bytes += max(length, 4096)
+        if self._step_bytes >= STEP_BYTES:
+            self._step_bytes = 0
             await asyncio.sleep(0)
 
 

@@ -7,7 +7,9 @@ Rule 2: calls wait while the socket is full. A client that causes further answer
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import logging
+import termios
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -17,7 +19,7 @@ from pyalluxio.errors import Status
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.engine import Fatal, Gate, ServerOptions
 from pyalluxio.wire.handlers import Handler
-from pyalluxio.wire.http2.calls import PORTION_BYTES_MAX, ServedCall, Services
+from pyalluxio.wire.http2.calls import ServedCall, Services
 from pyalluxio.wire.http2.connection import Connection
 from pyalluxio.wire.http2.frames import Violation
 from pyalluxio.wire.http2.listening import listening_sockets, peer_name
@@ -28,7 +30,7 @@ RECEIVE_BYTES = 512 << 10
 # Less than this waits for the loop's next step, so that a small reply and its trailers leave together.
 GATHERED_BYTES = 512 << 10
 FULL_BYTES = 64 << 10
-UNSENT_BYTES_MAX = 2 * PORTION_BYTES_MAX
+UNSENT_BYTES_MAX = 8 << 20
 SETTINGS_TIMEOUT_S = 20.0
 CANCELLED_WITHIN_S = 1.0
 # How long the last bytes of a connection may take to leave.
@@ -69,6 +71,8 @@ class AsyncioEngine:
 
     async def stop(self, grace_s: float) -> None:
         self.is_stopping = True
+        loop = asyncio.get_running_loop()
+        end_s = loop.time() + grace_s
         for server in self._servers:
             server.close()
         for client in list(self.clients):
@@ -77,9 +81,9 @@ class AsyncioEngine:
             await asyncio.wait(self.tasks, timeout=grace_s)
         clients = list(self.clients)
         for client in clients:
-            client.close(Status.UNAVAILABLE, "The server is stopping.")
+            client.close(Status.UNAVAILABLE, "The server is stopping.", end_s)
         if waits := [*self.tasks, *(client.is_lost for client in clients)]:
-            await asyncio.wait(waits, timeout=CANCELLED_WITHIN_S)
+            await asyncio.wait(waits, timeout=max(0.0, end_s - loop.time()) + CANCELLED_WITHIN_S)
 
 
 class _Client(asyncio.BufferedProtocol):
@@ -91,7 +95,9 @@ class _Client(asyncio.BufferedProtocol):
     def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop) -> None:
         options = engine.options
         self.connection = Connection(options.inbound_message_bytes_max, options.concurrent_streams_max)
-        self.is_full = False
+        self.turn = asyncio.Lock()
+        self.has_room = asyncio.Event()
+        self.has_room.set()
         self.is_lost: asyncio.Future[None] = loop.create_future()
         self._engine = engine
         self._loop = loop
@@ -153,7 +159,7 @@ class _Client(asyncio.BufferedProtocol):
         if not self._gathered_bytes and len(output := self.connection.output) > 1:
             output[:] = [b"".join(output)]  # many small answers take less memory in one piece
         self.flush()
-        if self.is_full and self._transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
+        if not self.has_room.is_set() and self._transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
             self._drop(f"it does not read the {UNSENT_BYTES_MAX} bytes that wait for it")
 
     def _ended(self, stream_id: int, task: asyncio.Task[None]) -> None:
@@ -178,15 +184,14 @@ class _Client(asyncio.BufferedProtocol):
                 self._transport.writelines(output)
 
     def pause_writing(self) -> None:
-        self.is_full = True
+        self.has_room.clear()
 
     def resume_writing(self) -> None:
-        self.is_full = False
-        for call in self._calls.values():
-            call.wake()
+        self.has_room.set()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._is_closing = True
+        self.has_room.set()
         self._timer.cancel()
         self._engine.clients.discard(self)
         self._end_calls(Status.CANCELLED, "The connection is lost.")
@@ -201,8 +206,8 @@ class _Client(asyncio.BufferedProtocol):
         self.connection.go_away()
         self.flush()
 
-    def close(self, status: Status, text: str) -> None:
-        """End the calls with an error, and disconnect when the client has got that."""
+    def close(self, status: Status, text: str, end_s: float = 0.0) -> None:
+        """End the calls with an error, and disconnect; a slow client has until `end_s` to get the last replies."""
         self._end_calls(status, text)
         self.flush()
         if not self._is_closing and not self._transport.is_closing():
@@ -210,7 +215,11 @@ class _Client(asyncio.BufferedProtocol):
             # Closing a socket with unread bytes would discard the unsent ones.
             with suppress(OSError):  # the client has disconnected already
                 self._transport.write_eof()
-            self._set_timer(LAST_BYTES_S, self._transport.abort)
+            self._abort_when_sent(end_s)
+
+    def _abort_when_sent(self, end_s: float) -> None:
+        is_waiting = self._loop.time() < end_s and not self._transport.is_closing() and _has_unsent(self._transport)
+        self._set_timer(LAST_BYTES_S, partial(self._abort_when_sent, end_s) if is_waiting else self._transport.abort)
 
     def _end_calls(self, status: Status, text: str) -> None:
         for call in self._calls.values():
@@ -243,3 +252,11 @@ class _Client(asyncio.BufferedProtocol):
     def _set_timer(self, delay_s: float, callback: Callable[[], None]) -> None:
         self._timer.cancel()
         self._timer = self._loop.call_later(delay_s, callback)
+
+
+def _has_unsent(transport: asyncio.Transport) -> bool:
+    """Return whether there are bytes that the client's host has not confirmed."""
+    with suppress(OSError):
+        in_kernel = fcntl.ioctl(transport.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
+        return transport.get_write_buffer_size() > 0 or any(in_kernel)
+    return False
