@@ -239,3 +239,24 @@ async def test_upkeep_brings_times_log_lines_and_lost_disks(
         await until(lambda: caplog.records)
         assert "99 % full\nValueError: the cause" in caplog.text and ids == ["job-7"]
         reporting.cancel()
+
+
+async def test_many_writers_wait_for_a_busy_main_process() -> None:
+    """With 100 files being written through at once, half of them failed: the link was "too far behind"."""
+
+    async def write_block(requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
+        yield str(sum([len(request) async for request in requests])).encode()
+
+    async def chunks() -> AsyncIterator[bytes]:
+        for _ in range(2):
+            yield chunk
+
+    async def write(step: int) -> list[bytes]:
+        for _ in range(step):
+            await asyncio.sleep(0)
+        return [response async for response in passing.function(chunks(), Call(Identity("alice", "alice")))]
+
+    rpc, chunk = method(SERVICE, "CreateLocalBlock"), bytes(1 << 20)
+    with linked(partial(lender_of(Handler(rpc, write_block, True, True)).answer, no_upkeep)) as link:
+        (passing,) = Borrower(link, 0).handlers([(rpc.service, rpc.name, True)])
+        assert await asyncio.gather(*map(write, range(150))) == [[b"2097152"]] * 150

@@ -125,14 +125,14 @@ class Borrower:
 
     async def _ask(self, path: str, request: bytes, call: Call) -> bytes:
         with closing(self._link.begin(opening(path, call))) as exchange:
-            exchange.post(request)
+            await exchange.pass_on(request)
             response = await exchange.receive()
             assert response is not None, "a unary call has a response or fails"
             return response.payload
 
     async def _pass(self, path: str, request: bytes, call: Call) -> AsyncIterator[bytes]:
         with closing(self._link.begin(opening(path, call))) as exchange:
-            exchange.post(request)
+            await exchange.pass_on(request)
             while (response := await exchange.receive()) is not None:
                 yield response.payload
 
@@ -228,7 +228,7 @@ class _LentBlock:
 
 async def _pass_requests(requests: AsyncIterator[bytes], exchange: Exchange) -> None:
     async for payload in requests:
-        exchange.post(payload)
+        await exchange.pass_on(payload)
         await exchange.until_room()
 
 

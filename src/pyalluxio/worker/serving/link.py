@@ -25,6 +25,9 @@ from pyalluxio.worker.serving.frames import Frame, Frames
 
 # A sender waits while the receiver has this much to process. A chunk is larger, so one of them is under way at a time.
 WINDOW_BYTES = 256 << 10
+# The requests of clients take turns while this much is not sent, unless they are small.
+BUSY_BYTES = 4 << 20
+_SMALL_BYTES = 4 << 10
 # No exchange begins while this much is not sent: those that were given up leave their messages behind.
 UNSENT_BYTES_MAX = 64 << 20
 # What a message counts in addition to its length, which also bounds the number of empty ones.
@@ -74,6 +77,15 @@ class Exchange:
         else:
             self._link.queue(self._number, frames.DATA_WITH_FILE, payload, os.dup(descriptor))
         self._unconfirmed_bytes += len(payload) + _MESSAGE_BYTES
+
+    async def pass_on(self, request: bytes) -> None:
+        """Post a client's message; a large one waits until the main process has caught up with all exchanges."""
+        if len(request) <= _SMALL_BYTES:
+            self.post(request)
+            return
+        async with self._link.turn:
+            await self._link.has_room.wait()
+            self.post(request)
 
     async def until_room(self) -> None:
         """Wait until the other side has processed enough of the posted messages, or wants none."""
@@ -147,6 +159,9 @@ class Link:
     def __init__(self, connection: socket.socket, answer: Answer | None = None) -> None:
         """answer  in the main process: is called for each new exchange, with its opening"""
         self.closed = asyncio.Event()
+        self.turn = asyncio.Lock()
+        self.has_room = asyncio.Event()
+        self.has_room.set()
         self._socket = connection
         self._answer = answer
         self._loop = asyncio.get_running_loop()
@@ -189,6 +204,7 @@ class Link:
         self._descriptors.clear()
         self._outbox.clear()
         self._unsent_bytes = 0
+        self.has_room.set()
         for task in self._tasks.values():
             task.cancel()
         for exchange in self._exchanges.values():
@@ -217,6 +233,8 @@ class Link:
             return
         header = frames.header(number, kind, len(payload))
         self._unsent_bytes += len(header) + len(payload)
+        if self._unsent_bytes >= BUSY_BYTES:
+            self.has_room.clear()
         self._outbox.append((header, descriptor))
         if payload:
             self._outbox.append((payload, _NO_FILE))
@@ -256,6 +274,8 @@ class Link:
             sent = socket.send_fds(self._socket, pieces, [descriptor])
             os.close(descriptor)
         self._unsent_bytes -= sent
+        if self._unsent_bytes < BUSY_BYTES:
+            self.has_room.set()
         while sent:
             piece, _ = outbox.popleft()
             if len(piece) > sent:
