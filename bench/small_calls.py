@@ -94,7 +94,7 @@ def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int, lar
             rows.append(f"| {name} | {took_ms:.2f} ms | {took_ms / yardstick:.1f} |")
 
         def once(name: str, call: Callable[[], object]) -> None:
-            rows.append(f"| {name} | {median_ms(lambda _: call(), 1) / 1000:.1f} s | |")
+            rows.append(f"| {name} | {median_ms(lambda _: call(), 1) / 1000:.2f} s | |")
 
         def until_persisted() -> None:
             wait_until(lambda: all(file.is_persisted for file in fs.find("/")), 600, "persisting")
@@ -111,6 +111,15 @@ def measure(cluster: Cluster, yardstick: float, calls: int, file_count: int, lar
         once(f"write_many, {file_count:,} files", lambda: fs.write_many(files))
         once("then, until all are persisted", until_persisted)
         once(f"read_many, {file_count:,} files", lambda: list(fs.read_many(files)))
+        local = cluster.folder / "local"
+        once("fs copyToLocal of these files", lambda: cluster.alluxio("fs", "copyToLocal", "/many", local))
+        once("fs copyFromLocal of them", lambda: cluster.alluxio("fs", "copyFromLocal", local, "/copied"))
+        assert len(fs.list_status("/copied")) == file_count
+        until_persisted()
+        (local / "1 GB").write_bytes(CONTENT * (1 << 18))
+        fs.write_bytes("/1 GB", (local / "1 GB").read_bytes(), write_type="MUST_CACHE")
+        once("read of a local file of 1 GB", (local / "1 GB").read_bytes)
+        once("read_bytes of 1 GB", lambda: fs.read_bytes("/1 GB"))
         with fs.open("/large", "wb", write_type="MUST_CACHE") as large:
             for _ in range(large_mb):
                 large.write(CONTENT * 256)
@@ -133,7 +142,7 @@ def main() -> None:
         yardstick = yardstick_ms(Path(home), 4 * arguments.calls)
         with redirect_stdout(StringIO()), quorum.running(Path(home), properties=properties) as masters:
             cluster = Cluster(Path(memory), masters.client, masters.masters[0])
-            worker = cluster.add_worker({"alluxio.worker.ramdisk.size": f"{arguments.large_mb + 1024}MB"})
+            worker = cluster.add_worker({"alluxio.worker.ramdisk.size": f"{arguments.large_mb + 2048}MB"})
             try:
                 rows = measure(cluster, yardstick, arguments.calls, arguments.files, arguments.large_mb)
             finally:
