@@ -241,14 +241,15 @@ async def test_upkeep_brings_times_log_lines_and_lost_disks(
         reporting.cancel()
 
 
-async def test_many_writers_wait_for_a_busy_main_process() -> None:
+@pytest.mark.parametrize(("chunk_bytes", "count"), [(1 << 20, 150), (4096, 400)])
+async def test_many_writers_wait_for_a_busy_main_process(chunk_bytes: int, count: int) -> None:
     """With 100 files being written through at once, half of them failed: the link was "too far behind"."""
 
     async def write_block(requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[bytes]:
         yield str(sum([len(request) async for request in requests])).encode()
 
     async def chunks() -> AsyncIterator[bytes]:
-        for _ in range(2):
+        for _ in range(length // chunk_bytes):
             yield chunk
 
     async def write(step: int) -> list[bytes]:
@@ -256,7 +257,8 @@ async def test_many_writers_wait_for_a_busy_main_process() -> None:
             await asyncio.sleep(0)
         return [response async for response in passing.function(chunks(), Call(Identity("alice", "alice")))]
 
-    rpc, chunk = method(SERVICE, "CreateLocalBlock"), bytes(1 << 20)
+    rpc, chunk = method(SERVICE, "CreateLocalBlock"), bytes(chunk_bytes)
+    length = max(2 * chunk_bytes, WINDOW_BYTES)
     with linked(partial(lender_of(Handler(rpc, write_block, True, True)).answer, no_upkeep)) as link:
         (passing,) = Borrower(link, 0).handlers([(rpc.service, rpc.name, True)])
-        assert await asyncio.gather(*map(write, range(150))) == [[b"2097152"]] * 150
+        assert await asyncio.gather(*map(write, range(count))) == [[b"%d" % length]] * count

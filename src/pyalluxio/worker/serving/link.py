@@ -25,7 +25,7 @@ from pyalluxio.worker.serving.frames import Frame, Frames
 
 # A sender waits while the receiver has this much to process. A chunk is larger, so one of them is under way at a time.
 WINDOW_BYTES = 256 << 10
-# The requests of clients take turns while this much is not sent, unless they are small.
+# The requests of clients take turns while this much is not sent, except for the first bytes of each.
 BUSY_BYTES = 4 << 20
 _SMALL_BYTES = 4 << 10
 # No exchange begins while this much is not sent: those that were given up leave their messages behind.
@@ -79,8 +79,8 @@ class Exchange:
         self._unconfirmed_bytes += len(payload) + _MESSAGE_BYTES
 
     async def pass_on(self, request: bytes) -> None:
-        """Post a client's message; a large one waits until the main process has caught up with all exchanges."""
-        if len(request) <= _SMALL_BYTES:
+        """Post a client's message; it waits while the main process is behind with all exchanges together."""
+        if self._unconfirmed_bytes + len(request) <= _SMALL_BYTES:
             self.post(request)
             return
         async with self._link.turn:
