@@ -50,7 +50,8 @@ bench: ## side by side with the official programs (needs Java and .peer/jars)
 	sh tests/peer/fetch.sh .peer/jars
 	for file in bench/*.py; do echo "== $$file"; $(PYTHON) "$$file" || exit 1; done
 	$(PYTHON) bench/side_by_side.py --masters 3 --only CreateFile
-	TMPDIR=/dev/shm $(PYTHON) bench/side_by_side.py --threads 8 --only "Write,ReadArray,PosRead of 4kB at random,PosRead of 256kB at random"
+	for threads in 1 8; do TMPDIR=/dev/shm $(PYTHON) bench/side_by_side.py --threads $$threads \
+	--only "Write,ReadArray,PosRead of 4kB at random,PosRead of 256kB at random" || exit 1; done
 
 dist: ## dist/pyalluxio-VERSION-linux-ARCH.tar.gz, which runs on hosts without a network
 	tools/make-archive.sh
