@@ -13,6 +13,7 @@ import re
 import socket
 import stat
 import tempfile
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from tests.memory_ufs import MemoryUfs
 from tests.peer.hdfs import HdfsServer
 from tests.ports import free_port
 from tests.s3_server import S3Server
+from tests.waiting import until
 
 from pyalluxio import path, ufs
 from pyalluxio.errors import (
@@ -104,6 +106,8 @@ class UfsContract:
     async def test_a_reader_has_one_version_of_a_file(self, store: Ufs, root: str) -> None:
         """Bytes of a new file under the name of the old one are cached as the old one's."""
         await put(store, f"{root}/f", b"old" * 1000)
+        later_s = time.time() + 0.02  # in a folder, versions of equal length differ only by their time
+        await until(lambda: time.time() > later_s, what="the next tick of the file system's clock")
         status = await store.status(f"{root}/f")
         assert status is not None
         async with await store.open_reader(f"{root}/f", 3) as reader:
