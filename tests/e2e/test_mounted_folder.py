@@ -219,7 +219,7 @@ def test_without_staging_a_large_file_cannot_be_changed(place: Place, fs: FileSy
     fs.write_bytes(f"{place.path}/f", LARGE)
     for mode in ("ab", "r+b"):
         with (place.plain / "f").open(mode, buffering=0) as file, fails(errno.EOPNOTSUPP):
-            file.write(b"x")
+            file.write(bytes([LARGE[0] ^ 1]))  # writing the stored bytes again is allowed
     descriptor = os.open(place.plain / "f", os.O_WRONLY | os.O_TRUNC)
     os.write(descriptor, LARGE[::-1])
     with fails(errno.EOPNOTSUPP):
