@@ -16,7 +16,6 @@ import logging
 import os
 import secrets
 import time
-from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Any
 
@@ -28,6 +27,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.free_orders import FreeOrders
 from pyalluxio.worker.identity import Identity
 from pyalluxio.worker.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -37,7 +37,6 @@ from pyalluxio.worker.store import CommittedBlock
 log = logging.getLogger(__name__)
 
 LEASE_WAIT_S_MAX = 10.0
-FREE_TASKS_MAX = 10
 # A master that does not take reports, such as an official standby, is contacted rarely; once it leads, reports resume.
 REFUSED_PAUSE_S = 30.0
 # A report that takes longer is not waited for by writers.
@@ -85,6 +84,7 @@ class MasterReporter:
         configuration: Callable[[], list[Any]] = list,
         *,
         identity: Identity | None = None,
+        orders: FreeOrders | None = None,
         name: str = "the leading master",
         identify: Identify | None = None,
         on_role: OnRole | None = None,
@@ -115,9 +115,7 @@ class MasterReporter:
         self._asked: list[asyncio.Future[None]] = []
         self._soon: asyncio.TimerHandle | None = None
         self._began_s: float | None = None
-        self._to_free: set[BlockId] = set()
-        self._free_next: deque[BlockId] = deque()
-        self._freeing: set[asyncio.Task[None]] = set()
+        self._orders = orders or FreeOrders(blocks, metrics)
         self._is_numbering = False  # a Python master
         # Blocks that must be copied before this worker may stop; None while it is in service.
         self.only_here: int | None = None
@@ -284,14 +282,16 @@ class MasterReporter:
         for each in self._asked:
             each.cancel()
         self._blocks.store.close_change_log(self._changes)
-        for task in self._freeing:
-            task.cancel()
-        await asyncio.gather(*self._freeing, return_exceptions=True)
+        await self._orders.close()
 
     async def _beat(self) -> bool:
         """Register if necessary, report, and execute the command; return whether there is more to report."""
         if self._changes.has_overflowed or not self.is_registered:
             await self.register()
+        with self._orders.reporting() as free:
+            return await self._report_changes(free)
+
+    async def _report_changes(self, free: Callable[[Iterable[int]], None]) -> bool:
         changed = self._changes.take(CHANGES_PER_REPORT_MAX)
         gained = self._reported.differences()
         self._number += 1
@@ -312,7 +312,7 @@ class MasterReporter:
         if counts:
             self.masters_version = answer.mastersVersion
             self._note_service(answer)
-        await self._execute(answer.command, counts)
+        await self._execute(answer.command, counts, free)
         return self._has_more(changed)
 
     def _note_service(self, answer: Any) -> None:
@@ -367,7 +367,7 @@ class MasterReporter:
             tags={"UFS": ufs.replace("/", "%2F")} if ufs else {},
         )
 
-    async def _execute(self, command: Any, counts: bool) -> None:
+    async def _execute(self, command: Any, counts: bool, free: Callable[[Iterable[int]], None]) -> None:
         """Execute the master's command, unless it is no longer the leader."""
         kind = command.commandType
         if kind == common_pb2.Register:
@@ -375,33 +375,11 @@ class MasterReporter:
             await self.register()
         elif kind == common_pb2.Free:
             if counts:
-                self._free(command.data)
+                free(command.data)
             else:
                 log.warning("Ignoring a command of %s to free blocks: it is no longer the leader", self.name)
         elif kind not in (common_pb2.Nothing, common_pb2.Delete, common_pb2.Decommissioned):
             log.error("%s sent an unknown command: %s", self.name, kind)
-
-    def _free(self, block_ids: list[int]) -> None:
-        """Remove blocks in the background; the master repeats the command until they are reported as gone."""
-        fresh = [BlockId(number) for number in block_ids if number not in self._to_free]
-        self._to_free.update(fresh)
-        self._free_next.extend(fresh)
-        for _ in range(min(FREE_TASKS_MAX - len(self._freeing), len(self._free_next))):
-            task = asyncio.create_task(self._free_all())
-            self._freeing.add(task)
-            task.add_done_callback(self._freeing.discard)
-
-    async def _free_all(self) -> None:
-        while self._free_next:
-            block_id = self._free_next.popleft()
-            try:
-                if await self._blocks.remove(block_id):
-                    self._metrics.add(counters.BLOCKS_DELETED)
-            except AlluxioError as error:
-                log.info("Block %d is not freed now: %s", block_id, error)
-            finally:
-                self._to_free.discard(block_id)
-            await asyncio.sleep(0)
 
 
 def _entry(place: tuple[str, str], block_ids: list[BlockId] | list[int]) -> Any:

@@ -18,6 +18,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
 from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.worker.free_orders import FreeOrders
 from pyalluxio.worker.heartbeat import MasterReporter, ReportSettings
 from pyalluxio.worker.identity import Identity
 from pyalluxio.worker.local_blocks import LocalBlocks
@@ -70,6 +71,7 @@ class Reporting:
         self._same_master = same_master
         self._clock = clock
         self._identity = identity or Identity(())
+        self._orders = FreeOrders(blocks, metrics)
         self._known = KnownLeader()
         self._id_lock = asyncio.Lock()
         self._given_id = 0
@@ -85,6 +87,7 @@ class Reporting:
             settings=settings,
             configuration=configuration,
             identity=self._identity,
+            orders=self._orders,
             clock=clock,
         )
         self._reporters: dict[str, MasterReporter] = {}
@@ -162,6 +165,10 @@ class Reporting:
                 reporter.report_soon()
 
     async def _commit_at_leader(self, block: CommittedBlock, *, needs_file: bool = False) -> None:
+        with self._orders.committing(block.block_id):
+            await self._commit_or_register(block, needs_file)
+
+    async def _commit_or_register(self, block: CommittedBlock, needs_file: bool) -> None:
         try:
             # A leader that has just begun asks to try again until this worker has registered. A worker that is stopping
             # has to do that here.

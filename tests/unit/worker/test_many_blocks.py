@@ -141,7 +141,7 @@ async def freed(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -
     while blocks.store.block_count:
         master.to_free = [block.block_id for _, block in zip(range(10_000), blocks.store.blocks(), strict=False)]
         await reporter._beat()
-        await asyncio.wait(reporter._freeing)
+        await asyncio.wait(reporter._orders._tasks)
 
 
 async def emptied(blocks: LocalBlocks, reporter: MasterReporter, master: Master) -> None:
