@@ -68,7 +68,7 @@ def worker(served: Cluster) -> Iterator[ServerProcess]:
 
 
 def _worker(served: Cluster, processes: int) -> Iterator[ServerProcess]:
-    worker = served.add_worker({PROCESSES: str(processes), "alluxio.worker.rpc.engine": "ASYNCIO"})
+    worker = served.add_worker({PROCESSES: str(processes)})
     until_serving(worker, processes - 1)
     steer(worker, FIRST_SERVING)
     yield worker

@@ -65,7 +65,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp("switches")
     with quorum.running(folder) as masters:
         cluster = Cluster(folder, masters.client, asyncio.run(masters.leader()))
-        worker = cluster.add_worker({"alluxio.worker.rpc.engine": "ASYNCIO"})
+        worker = cluster.add_worker()
         try:
             wait_until(lambda: cluster.master.log_text().count("use a direct link") >= 2, TIMEOUT_S)
             wait_until(lambda: "The feature level is now" in cluster.master.log_text(), TIMEOUT_S)
