@@ -1,86 +1,145 @@
-"""A new block stays when a report to an official master overtakes its commit, so that the master orders it freed."""
+"""Commits and reports overtake each other on their way to an official master, which frees what it does not know."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+import itertools
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.ids import block_id
+from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, common_pb2
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.worker import heartbeat
 from pyalluxio.worker.master_link import BLOCK_CLIENTS, MasterLink
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.reporting import Reporting
 from tests.peer import official
-from tests.unit.worker.test_reports import QUICK, in_background, open_blocks, put
+from tests.unit.worker.test_reports import QUICK, in_background, open_blocks, put, reported
 from tests.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
+TIMEOUT_S = 60
+_numbers = itertools.count(1, 2)
 
-class LateCommits(MasterLink):
-    """Holds each commit back until the master has ordered its block freed twice."""
 
-    def __init__(self, address: str) -> None:
-        async def probe(address: str) -> None:
-            """There is only one master."""
+async def _nothing(*given: Any) -> None:
+    """Return at once."""
 
-        super().__init__(LeaderFinder([address], probe), ChannelOptions(user="root"))
-        self.orders: list[list[int]] = []  # of each heartbeat
+
+class Worker(MasterLink):
+    """A worker's store and reports; a test can hold up its commits and its registrations."""
+
+    def __init__(self, master: official.OfficialMaster, folder: Path) -> None:
+        finder = LeaderFinder([f"127.0.0.1:{master.properties['alluxio.master.rpc.port']}"], _nothing)
+        super().__init__(finder, ChannelOptions(user="root"))
+        self.number = port = next(_numbers)
+        address = common_pb2.WorkerNetAddress(host="127.0.0.1", rpcPort=port, dataPort=port, webPort=port + 1)
+        self.blocks = open_blocks(folder)
+        self.reporting = Reporting(self, self.blocks, WorkerMetrics(), address, replace(QUICK, interval_s=3600))
+        self.reporter = self.reporting._reporters[""]
+        self.before_commit: Callable[[], Awaitable[None]] = _nothing
+        self.before_registration: Callable[[], Awaitable[None]] = _nothing
+        self.heartbeats: list[Any] = []
+        self.ordered: set[int] = set()
 
     async def heartbeat(self, request: Any, timeout_s: float) -> Any:
         answer = await super().heartbeat(request, timeout_s)
-        self.orders.append(list(answer.command.data))
+        self.heartbeats.append(request)
+        self.ordered.update(answer.command.data)
         return answer
+
+    async def register(self, messages: Iterable[Any], deadline_s: float) -> None:
+        messages = list(messages)
+        await self.before_registration()
+        await super().register(messages, deadline_s)
 
     async def once(self, rpc: Method, request: Any, timeout_s: float, *, authenticated: bool = True) -> Any:
         if rpc.name == "CommitBlock":
-            await until(lambda: self.orders.count([request.blockId]) >= 2 or self.is_over(request.blockId), 60)
+            await self.before_commit()
         return await super().once(rpc, request, timeout_s, authenticated=authenticated)
 
-    def is_over(self, block: int) -> bool:
-        return [block] in self.orders and not self.orders[-1]
+    async def report(self) -> None:
+        await asyncio.wait_for(self.reporter.report_now(), TIMEOUT_S)
+
+    async def write(self, sequence: int) -> BlockId:
+        block = await put(self.blocks, block_id(self.number, sequence), b"data")
+        await asyncio.wait_for(self.reporting.commit(block), TIMEOUT_S)
+        return block.block_id
+
+    async def require_only(self, *kept: BlockId) -> None:
+        """Check store and master, after a block that is never committed has been freed."""
+        left_over = (await put(self.blocks, block_id(self.number, 999), b"data")).block_id
+        async with asyncio.timeout(TIMEOUT_S):
+            while not any(left_over in each.removedBlockIds for each in self.heartbeats):
+                await self.report()
+        assert {each.block_id for each in self.blocks.store.blocks()} == set(kept)
+        for block in kept:
+            request = block_master_pb2.GetBlockInfoPRequest(blockId=block)
+            known = await self.call(method(BLOCK_CLIENTS, "GetBlockInfo"), request)
+            assert [each.workerId for each in known.blockInfo.locations] == [self.reporting.worker_id]
 
 
 @pytest.fixture(scope="module")
 def master(tmp_path_factory: pytest.TempPathFactory) -> Iterator[official.OfficialMaster]:
     with official.official_master(tmp_path_factory.mktemp("official")) as running:
+        running.shell("ls", "/")  # it serves
         yield running
 
 
+@pytest.fixture
+async def worker(master: official.OfficialMaster, tmp_path: Path) -> AsyncIterator[Worker]:
+    running = Worker(master, tmp_path)
+    async with in_background(running.reporting.run()):
+        await until(lambda: running.heartbeats, TIMEOUT_S)
+        yield running
+    await running.reporting.close()
+    await running.close()
+    running.blocks.close()
+
+
 @pytest.mark.parametrize("report", ["heartbeat", "registration"])
-async def test_a_block_stays_when_a_report_overtakes_its_commit(
-    master: official.OfficialMaster, tmp_path: Path, report: str
-) -> None:
+async def test_a_block_stays_when_a_report_overtakes_its_commit(worker: Worker, report: str) -> None:
     """It was deleted while its writer was told that it is stored."""
-    port = 1 if report == "heartbeat" else 3  # each case is another worker
-    written, left_over = block_id(port, 0), block_id(port, 1)
-    address = common_pb2.WorkerNetAddress(host="127.0.0.1", rpcPort=port, dataPort=port, webPort=port + 1)
-    link, blocks = LateCommits(f"127.0.0.1:{master.properties['alluxio.master.rpc.port']}"), open_blocks(tmp_path)
-    reporting = Reporting(link, blocks, WorkerMetrics(), address, QUICK)
-    try:
+
+    async def overtake() -> None:
         if report == "registration":
-            block = await put(blocks, written, b"data")
-        async with in_background(reporting.run()):
-            if report == "heartbeat":
-                await until(lambda: link.orders, 60)
-                block = await put(blocks, written, b"data")
-            async with asyncio.timeout(60):
-                await reporting.commit(block)
-            # A block that is never committed is freed as before, and no order is left afterwards.
-            await put(blocks, left_over, b"data")
-            await until(lambda: link.is_over(left_over), 30)
-        assert [each.block_id for each in blocks.store.blocks()] == [written]
-        request = block_master_pb2.GetBlockInfoPRequest(blockId=written)
-        known = await link.call(method(BLOCK_CLIENTS, "GetBlockInfo"), request)
-        assert [each.workerId for each in known.blockInfo.locations] == [reporting.worker_id]
-    finally:
-        await reporting.close()
-        await link.close()
-        blocks.close()
+            worker.reporter.register_soon()
+        await worker.report()
+        await worker.report()
+
+    worker.before_commit = overtake
+    block = await worker.write(0)
+    assert block in worker.ordered
+    await worker.require_only(block)
+
+
+async def test_blocks_stay_when_their_commits_overtake_a_registration(
+    worker: Worker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The master frees what the registration lacks, and the next report does not have room for all of it."""
+    monkeypatch.setattr(heartbeat, "CHANGES_PER_REPORT_MAX", 2)
+    blocks: list[BlockId] = []
+
+    async def overtake() -> None:
+        blocks.extend([await worker.write(sequence) for sequence in range(10)])
+
+    worker.before_registration = overtake
+    worker.reporter.register_soon()
+    await worker.report()
+    assert len(worker.ordered) == 10 - 2
+    await worker.require_only(*blocks)
+
+
+async def test_a_committed_block_is_not_reported_again(worker: Worker) -> None:
+    """That withdrew the order of a `free` that followed the write at once."""
+    block = await worker.write(0)
+    await worker.require_only(block)
+    assert block not in reported(worker.heartbeats, "addedBlocks")

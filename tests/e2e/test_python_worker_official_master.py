@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio import FileSystem
 from tests.peer import official
 from tests.ports import free_port
 from tests.waiting import wait_until
@@ -150,6 +151,16 @@ def test_file_of_two_blocks_comes_back(
     wait_until(
         lambda: worker.info()["blockCount"] == before, 30, "the master's Free for the blocks of the deleted file"
     )
+
+
+def test_files_are_freed_right_after_they_were_written(master: official.OfficialMaster, worker: PythonWorker) -> None:
+    """The next heartbeat named their blocks as new, which withdrew the master's order."""
+    before = worker.info()["blockCount"]
+    with FileSystem(properties={**master.properties, "alluxio.home": str(master.folder / "python")}) as fs:
+        for number in range(10):
+            fs.write_bytes(f"/freed{number}", b"data", write_type="CACHE_THROUGH")
+            fs.free(f"/freed{number}")
+    wait_until(lambda: worker.info()["blockCount"] == before, 30, "the master's Free for all ten blocks")
 
 
 def test_killed_worker_keeps_its_blocks(

@@ -1,8 +1,8 @@
 """Removes the blocks that masters order freed, except those that were committed since.
 
 A report may overtake the commit of a new block, and an official master orders a block that it does not know freed at
-once. Every master withdraws its order when the commit arrives, and repeats the others until they are carried out. So an
-order is skipped if its block was being committed at any time since the report began.
+once. Every master withdraws its order when the commit arrives, and repeats the orders that still hold. So an order is
+skipped if its block was being committed at any time since the report began.
 """
 
 from __future__ import annotations

@@ -17,6 +17,7 @@ import os
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from msgspec import Struct, field
@@ -117,6 +118,9 @@ class MasterReporter:
         self._began_s: float | None = None
         self._orders = orders or FreeOrders(blocks, metrics)
         self._is_numbering = False  # a Python master
+        self._is_official = False  # known from its first answer after a registration
+        self._under_way: set[BlockId] = set()  # the changes in the current report
+        self.registration_count = 0
         # Blocks that must be copied before this worker may stop; None while it is in service.
         self.only_here: int | None = None
         # Changes when there is a new master to report to; 0 from official ones.
@@ -159,11 +163,27 @@ class MasterReporter:
     async def wait_until_registered(self) -> None:
         await self._registered.wait()
 
+    @contextmanager
+    def committing(self, block: CommittedBlock, still_leads: Callable[[], bool]) -> Iterator[None]:
+        """Do not report a block to an official master again once it has taken the block's commit.
+
+        That would withdraw an order to free the block, if a client has asked for it meanwhile. The block is still
+        reported if a registration or an older report may have arrived after the commit.
+        """
+        count, block_id, location = self.registration_count, block.block_id, block.location
+        is_alone = self._is_official and self.is_registered and block_id not in self._under_way
+        yield
+        now = self._blocks.store.committed(block_id)
+        is_unchanged = now is not None and now.location == location
+        if is_alone and is_unchanged and self.is_registered and self.registration_count == count and still_leads():
+            self._changes.discard(block_id)
+
     # --- registration -----------------------------------------------------------------------------------------------
 
     async def register(self) -> None:
         """Register this worker and all its blocks with the master. Raises the master's error."""
         self._registered.clear()
+        self._is_official = False
         self.worker_id, cluster_id = await self._identify(self._master)
         if self._settings.asks_for_lease:
             await self._wait_for_lease()
@@ -173,6 +193,7 @@ class MasterReporter:
         await self._master.register(self._registration(), self._settings.register_deadline_s)
         self._identity.keep(self.worker_id, cluster_id, self._blocks.post_to)
         self._registered.set()
+        self.registration_count += 1
         self._metrics.add(counters.REGISTRATIONS)
         self.last_contact_s = self._clock()
         log.info(
@@ -292,7 +313,7 @@ class MasterReporter:
             return await self._report_changes(free)
 
     async def _report_changes(self, free: Callable[[Iterable[int]], None]) -> bool:
-        changed = self._changes.take(CHANGES_PER_REPORT_MAX)
+        changed = self._under_way = self._changes.take(CHANGES_PER_REPORT_MAX)
         gained = self._reported.differences()
         self._number += 1
         number = self._number
@@ -301,8 +322,11 @@ class MasterReporter:
         except BaseException:
             self._changes.restore(changed)
             raise
+        finally:
+            self._under_way = set()
         self.last_contact_s = self._clock()
         is_numbering = self._is_numbering = answer.HasField("term")
+        self._is_official = not is_numbering
         if is_numbering and answer.acknowledgedReport != number:
             self._changes.restore(changed)
         else:
@@ -374,10 +398,11 @@ class MasterReporter:
             log.info("%s requests a registration", self.name)
             await self.register()
         elif kind == common_pb2.Free:
-            if counts:
-                free(command.data)
-            else:
+            if not counts:
                 log.warning("Ignoring a command of %s to free blocks: it is no longer the leader", self.name)
+            elif not self._changes.has_overflowed:
+                # An official master also frees what a registration has missed, until a report names it.
+                free(block_id for block_id in command.data if block_id not in self._changes)
         elif kind not in (common_pb2.Nothing, common_pb2.Delete, common_pb2.Decommissioned):
             log.error("%s sent an unknown command: %s", self.name, kind)
 

@@ -13,6 +13,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
@@ -165,7 +166,10 @@ class Reporting:
                 reporter.report_soon()
 
     async def _commit_at_leader(self, block: CommittedBlock, *, needs_file: bool = False) -> None:
-        with self._orders.committing(block.block_id):
+        called = self._link.called
+        leader = self._reporters.get(called if self._to_all else "")
+        told = nullcontext() if leader is None else leader.committing(block, lambda: self._link.called == called)
+        with self._orders.committing(block.block_id), told:
             await self._commit_or_register(block, needs_file)
 
     async def _commit_or_register(self, block: CommittedBlock, needs_file: bool) -> None:
@@ -173,7 +177,7 @@ class Reporting:
             # A leader that has just begun asks to try again until this worker has registered. A worker that is stopping
             # has to do that here.
             async with asyncio.timeout(None if self._is_running else LAST_COMMIT_WAIT_S):
-                await self._commit(block, needs_file)
+                await self._commit_as_registered(block, needs_file)
         except DeadlineExceeded:
             raise
         except (NotFound, TimeoutError):
@@ -189,6 +193,19 @@ class Reporting:
                     f"Block {block.block_id} is not committed: no master registers this worker again in {wait_s:g} s."
                 ) from None
             await self._commit(block, needs_file)
+
+    async def _commit_as_registered(self, block: CommittedBlock, needs_file: bool) -> None:
+        """Commit a block; a refusal that a registration has overtaken does not call for another one."""
+        count = self._registration_count()
+        try:
+            await self._commit(block, needs_file)
+        except NotFound:
+            if self._registration_count() == count:
+                raise
+            await self._commit(block, needs_file)
+
+    def _registration_count(self) -> int:
+        return sum(reporter.registration_count for reporter in self._reporters.values())
 
     async def _register_again(self) -> None:
         reporter = await self._leading_reporter()

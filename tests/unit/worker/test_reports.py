@@ -154,6 +154,28 @@ async def test_commit_after_a_fail_over_registers_first(tmp_path: Path) -> None:
         assert commit.usedBytesOnTier == 4
 
 
+async def test_a_late_refusal_of_a_commit_causes_no_second_registration(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After a master's restart, every writer that was under way made the worker list all its blocks again."""
+    async with reporting(tmp_path, ReportSettings(interval_s=30, rpc_timeout_s=5)) as (master, link, blocks, reporter):
+        commit_block = link.commit_block
+
+        async def refused_late(*given: Any, **named: Any) -> None:
+            monkeypatch.undo()
+            with pytest.raises(NotFound) as refusal:
+                await commit_block(*given, **named)
+            await reporter.commit(await put(blocks, B, b"data"))
+            raise refusal.value
+
+        async with in_background(reporter.run()):
+            await until(lambda: master.heartbeats)
+            master.is_worker_known = False
+            monkeypatch.setattr(link, "commit_block", refused_late)
+            await reporter.commit(await put(blocks, A, b"data"))
+        assert ([commit.blockId for commit in master.commits], len(master.registrations)) == ([B, A], 1 + 1)
+
+
 @pytest.mark.parametrize("refusal", [NotFound, Unavailable], ids=["unknown", "a leader that has just begun"])
 async def test_a_worker_that_stops_registers_for_its_last_blocks(tmp_path: Path, refusal: type[AlluxioError]) -> None:
     """No later report follows; it had waited for half a minute, and was killed by then."""

@@ -24,11 +24,18 @@ class ChangeLog:
     def __len__(self) -> int:
         return len(self._changed)
 
+    def __contains__(self, block_id: int) -> bool:
+        return block_id in self._changed
+
     def note(self, block_id: BlockId) -> None:
         if len(self._changed) >= self._remembered_max:
             self.has_overflowed = True
             return
         self._changed.add(block_id)
+
+    def discard(self, block_id: BlockId) -> None:
+        """Forget a change that the master has learned in another way."""
+        self._changed.discard(block_id)
 
     def take(self, count_max: int = REMEMBERED_MAX) -> set[BlockId]:
         """Return what is to be reported now, and forget it; `restore` it if the report fails.
