@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.client.leader import LeaderFinder
+from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, common_pb2
@@ -143,3 +144,21 @@ async def test_a_committed_block_is_not_reported_again(worker: Worker) -> None:
     block = await worker.write(0)
     await worker.require_only(block)
     assert block not in reported(worker.heartbeats, "addedBlocks")
+
+
+async def test_a_block_is_reported_if_its_eviction_may_arrive_after_its_commit(
+    worker: Worker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    late: list[Any] = []
+
+    async def time_out(request: Any, timeout_s: float) -> None:
+        late.append(request)
+        raise DeadlineExceeded("The master is slow.")
+
+    await worker.blocks.remove(await worker.write(0))
+    monkeypatch.setattr(worker, "heartbeat", time_out)
+    await worker.report()
+    monkeypatch.undo()
+    block = await worker.write(0)
+    await worker.heartbeat(late[0], TIMEOUT_S)
+    await worker.require_only(block)

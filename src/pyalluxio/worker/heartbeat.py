@@ -118,7 +118,7 @@ class MasterReporter:
         self._began_s: float | None = None
         self._orders = orders or FreeOrders(blocks, metrics)
         self._is_numbering = False  # a Python master
-        self._is_official = False  # known from its first answer after a registration
+        self._is_in_step = False  # an official master, which has answered the latest report
         self._under_way: set[BlockId] = set()  # the changes in the current report
         self.registration_count = 0
         # Blocks that must be copied before this worker may stop; None while it is in service.
@@ -171,7 +171,7 @@ class MasterReporter:
         reported if a registration or an older report may have arrived after the commit.
         """
         count, block_id, location = self.registration_count, block.block_id, block.location
-        is_alone = self._is_official and self.is_registered and block_id not in self._under_way
+        is_alone = self._is_in_step and self.is_registered and block_id not in self._under_way
         yield
         now = self._blocks.store.committed(block_id)
         is_unchanged = now is not None and now.location == location
@@ -183,7 +183,7 @@ class MasterReporter:
     async def register(self) -> None:
         """Register this worker and all its blocks with the master. Raises the master's error."""
         self._registered.clear()
-        self._is_official = False
+        self._is_in_step = False
         self.worker_id, cluster_id = await self._identify(self._master)
         if self._settings.asks_for_lease:
             await self._wait_for_lease()
@@ -321,12 +321,13 @@ class MasterReporter:
             answer = await self._master.heartbeat(self._report(changed, gained), self._settings.rpc_timeout_s)
         except BaseException:
             self._changes.restore(changed)
+            self._is_in_step = False  # the report may still arrive
             raise
         finally:
             self._under_way = set()
         self.last_contact_s = self._clock()
         is_numbering = self._is_numbering = answer.HasField("term")
-        self._is_official = not is_numbering
+        self._is_in_step = not is_numbering
         if is_numbering and answer.acknowledgedReport != number:
             self._changes.restore(changed)
         else:
