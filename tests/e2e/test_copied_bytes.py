@@ -1,4 +1,4 @@
-"""How often client, masters and worker together copy the data of a small call. For a block: test_serving_processes."""
+"""How often client, masters and worker together copy the data of a call."""
 
 from __future__ import annotations
 
@@ -103,3 +103,16 @@ def test_bytes_copied_for_a_small_call(
     in_memory, kernel = (median_low(column) for column in zip(*counts, strict=True))
     assert in_memory <= in_memory_max
     assert kernel <= by_kernel[1]
+
+
+@pytest.mark.parametrize(("client", "expected"), [("near", (0, 1)), ("far", (3, 3))])
+def test_bytes_copied_for_reading_blocks(
+    run: Callable[[str], None], marked: MarkedBytes, client: str, expected: tuple[int, int]
+) -> None:
+    """A second copy in `read_bytes` doubles its time and its memory. From another host, gRPC's client adds two."""
+    length, mark = 48 << 20, marked.new_mark()
+    run(f"near.write_bytes('/{client}', b'{mark}' * {length // MARK_BYTES}, block_size_bytes={length // 2})")
+    before = marked.copied()
+    run(f"{client}.read_bytes('/{client}')")
+    copies = [(now - then) / length for now, then in zip(marked.copied(), before, strict=True)]
+    assert copies == pytest.approx(expected, abs=0.1)
