@@ -175,6 +175,7 @@ class AutoJournal:
         self.log = log
         self.pending: list[tuple[bytes, asyncio.Future[LogPosition]]] = []
         self.is_held = False
+        self.hold_at: int | None = None
         self.refuse: Exception | None = None
         self.term = max((entry.term for entry in log), default=0)
         self.applied_to = -1
@@ -229,6 +230,8 @@ class AutoJournal:
     def _deliver(self, kind: EntryKind, data: bytes = b"") -> CommittedEntry:
         entry = CommittedEntry(term=Term(self.term), index=Index(len(self.log)), kind=kind, data=data)
         self.log.append(entry)
+        if len(self.log) == self.hold_at:
+            self.is_held = True
         self.master.pipeline.on_committed([entry])
         return entry
 
@@ -237,6 +240,11 @@ class AutoJournal:
         data, future = self.pending.pop(0)
         entry = self._deliver(EntryKind.DATA, data)
         future.set_result(LogPosition(entry.term, entry.index))
+
+    async def hold_after(self, count: int) -> None:
+        """Commit this many more entries, then hold. A test that only watches the log may look when all is done."""
+        self.hold_at = len(self.log) + count
+        await until(lambda: self.is_held and self.pending)
 
     def release(self) -> None:
         self.is_held = False

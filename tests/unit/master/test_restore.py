@@ -144,7 +144,7 @@ async def test_a_restore_that_was_interrupted_begins_again(backup: Path) -> None
     disk = disk_for(backup)
     async with disk.master(leads=False) as harness:
         harness.journal.lead()
-        await until(lambda: len(disk.log) > 3)
+        await harness.journal.hold_after(3)
         harness.journal.lose()
         assert not harness.master.is_serving
     async with disk.master():
@@ -174,7 +174,7 @@ async def test_half_a_backup_is_never_served(backup: Path) -> None:
     disk = disk_for(backup)
     async with disk.master(leads=False) as harness:
         harness.journal.lead()
-        await until(lambda: len(disk.log) > 3)
+        await harness.journal.hold_after(3)
         harness.journal.lose()
     with disk.store.read() as view, pytest.raises(FailedPrecondition, match="is restoring"):
         next(entries_of(view))  # nor is it a backup

@@ -249,9 +249,9 @@ async def test_leadership_lost_amid_a_long_deletion() -> None:
     async with disk.master() as cluster:
         await asyncio.gather(*(cluster.create(f"/d/{n % 5}/{n}") for n in range(1000)))
         deletion = asyncio.create_task(cluster.delete("/d", recursive=True, operation=3))
-        start = len(disk.log)
-        await until(lambda: len(disk.log) >= start + 3)
+        await cluster.journal.hold_after(3)
         cluster.journal.lose()
+        cluster.journal.release()
         with pytest.raises(NotLeader):
             await deletion
         disk.check()

@@ -554,10 +554,10 @@ async def test_long_deletion_of_cached_files_stops_when_no_one_waits() -> None:
     disk = Disk()
     async with disk.master() as cluster:
         await asyncio.gather(*(cluster.create(f"/d/{n}") for n in range(1000)))
-        start = len(disk.log)
         task = asyncio.create_task(cluster.delete("/d", recursive=True))
-        await until(lambda: len(disk.log) >= start + 2)
+        await cluster.journal.hold_after(2)
         task.cancel()
+        cluster.journal.release()
         with pytest.raises(asyncio.CancelledError):
             await task
         await settle()
