@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import AsyncFileSystem, file_writer
+from pyalluxio.client import AsyncFileSystem, file_writer, whole_file
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
@@ -245,3 +245,40 @@ def test_a_written_through_file_waits_while_workers_restart_in_turn(
         servers.worker.start()
         writing.result(120)
         assert (servers.ufs / "f").read_bytes() == b"x"
+
+
+@pytest.mark.parametrize(
+    ("write_type", "is_stream"), [("CACHE_THROUGH", False), ("ASYNC_THROUGH", False), ("ASYNC_THROUGH", True)]
+)
+def test_a_file_waits_for_one_worker_while_the_other_is_out_of_service(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, write_type: str, is_stream: bool
+) -> None:
+    """A rolling upgrade takes the next worker from the list while the previous one is not reachable yet."""
+    monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.5,) * 200)
+    monkeypatch.setattr(whole_file, "RESTART_PAUSE_S", 0.1)
+    monkeypatch.setattr(whole_file, "TRIES_MAX", 50)
+    refresh = {"alluxio.user.worker.list.refresh.interval": "1ms"}
+
+    def write() -> None:
+        if is_stream:
+            with fs.open("/f", "wb", write_type=write_type) as file:
+                file.write(b"x")
+        else:
+            fs.write_bytes("/f", b"x", write_type=write_type)
+
+    with (
+        cluster.running(tmp_path, workers=2) as servers,
+        servers.file_system(**refresh) as fs,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        returning, leaving = servers.workers
+        fs.write_bytes("/before", b"x", write_type="THROUGH")
+        name = f"127.0.0.1:{leaving.properties['alluxio.worker.web.port']}"
+        assert servers.alluxio("process", "remove-worker", name, **refresh).returncode == 0
+        returning.kill()
+        writing = pool.submit(write)
+        signs = ("may be restarting", "Writing /f again")
+        wait_until(lambda: any(sign in caplog.text for sign in signs) or writing.done(), 60, "the worker's failure")
+        returning.start()
+        writing.result(120)
+        assert fs.read_bytes("/f") == b"x"

@@ -78,6 +78,7 @@ class Context:
         self._worker_options = worker_options
         self._channels: dict[str, Channel] = {}
         self.workers_known: list[WorkerInfo] = []
+        self.has_seen_several_workers = False
         self._workers_known_at_s: float | None = None
         self._background: set[asyncio.Task[None]] = set()
         self._cleanups: set[asyncio.Future[object]] = set()
@@ -149,6 +150,7 @@ class Context:
         known_at = self._workers_known_at_s
         if fresh or not self.workers_known or known_at is None or now - known_at > self.settings.workers_refresh_s:
             self.workers_known = self._counting(await self.master.workers())
+            self.has_seen_several_workers |= len(self.workers_known) > 1
             self._workers_known_at_s = now
         return self.workers_known
 

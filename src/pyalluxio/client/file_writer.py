@@ -55,7 +55,7 @@ from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 log = logging.getLogger(__name__)
 
 BLOCKS_OPEN_MAX = 64
-# If several workers have failed and none is left, they may be restarting one after the other.
+# Before further attempts, if no worker is left and they may be restarting.
 RESTART_PAUSES_S: Sequence[float] = (1.0, 2.0, 3.0)
 _ANOTHER_WORKER = frozenset(
     {Status.UNAVAILABLE, Status.CANCELLED, Status.DEADLINE_EXCEEDED, Status.RESOURCE_EXHAUSTED, Status.UNAUTHENTICATED}
@@ -190,6 +190,13 @@ class AsyncFileWriter:
     async def has_other_workers(self) -> bool:
         """Return whether there is a live worker that has not failed."""
         return any(worker.address not in self._failed for worker in await self._context.workers(fresh=True))
+
+    def may_be_restarting(self, error: AlluxioError) -> bool:
+        """Return whether the workers may be restarting in turn, so that waiting helps against this error of one.
+
+        The others need not have failed: one that is about to stop is taken from the master's list first.
+        """
+        return error.status in RESTARTING and self._context.has_seen_several_workers
 
     # --- the file interface -----------------------------------------------------------------------------------------
 
@@ -433,6 +440,9 @@ class AsyncFileWriter:
     async def _open_copy(self, block_id: int, used: set[WorkerAddress]) -> tuple[BlockWriter | None, WorkerAddress]:
         """Open a block on a worker, on another one when the first cannot."""
         last: AlluxioError | None = None
+        # A restart ends the streams that are open. Other files start over, or go on without the cache.
+        may_wait = not (self._finished or used or self.can_start_over or self._with_ufs)
+        pauses_s = iter(RESTART_PAUSES_S if may_wait else ())
         while True:
             workers = await self._context.answering_workers(self._failed, fresh=last is not None)
             try:
@@ -440,7 +450,8 @@ class AsyncFileWriter:
                     workers, self._block_size, self._settings.locality, self._policy, self._failed | used
                 )
             except AlluxioError as error:
-                raise self._with_path(last) if last is not None else error from error
+                await self._wait_for_workers(pauses_s, last, error)
+                continue
             try:
                 with self._waiting(address, self._limits.data_timeout_s, is_opening=True):
                     return await self._open_on(address, block_id), address
@@ -507,12 +518,7 @@ class AsyncFileWriter:
             try:
                 address = worker_for_block(workers, 0, self._settings.locality, self._policy, self._failed)
             except AlluxioError as error:
-                may_help = last is not None and last.status in RESTARTING and len(self._failed) > 1
-                if not may_help or (pause_s := next(pauses_s, None)) is None:
-                    raise self._with_path(last) if last is not None else error from error
-                log.warning("%s waits for the workers, which may be restarting: %s", self.status.path, last)
-                await asyncio.sleep(pause_s)
-                self._failed &= self._avoided
+                await self._wait_for_workers(pauses_s, last, error)
                 continue
             channel = self._context.channel(address)
             try:
@@ -524,6 +530,18 @@ class AsyncFileWriter:
                     raise
                 self._failed.add(address)
                 last = error
+
+    async def _wait_for_workers(
+        self, pauses_s: Iterator[float], last: AlluxioError | None, none_left: AlluxioError
+    ) -> None:
+        """Pause before all workers are tried again; raise the last one's error if that cannot help."""
+        if last is None:
+            raise none_left
+        if not self.may_be_restarting(last) or (pause_s := next(pauses_s, None)) is None:
+            raise self._with_path(last) from none_left
+        log.warning("%s waits for the workers, which may be restarting: %s", self.status.path, last)
+        await asyncio.sleep(pause_s)
+        self._failed &= self._avoided
 
     def _ufs_command(self) -> Any:
         status = self._file.created

@@ -11,7 +11,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pyalluxio.client.retry import RESTARTING
 from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
@@ -22,8 +21,7 @@ log = logging.getLogger(__name__)
 
 # Each time at least one more worker was lost: after so many something else is wrong.
 TRIES_MAX = 4
-# If several workers have failed, and there is no other, they may be restarting one after the other. The pauses before
-# further attempts last one, two and three times as long.
+# If no worker is left and they may be restarting, the pauses before further attempts are 1, 2 and 3 times this.
 RESTART_PAUSE_S = 1.0
 
 
@@ -67,7 +65,7 @@ async def write_whole(
             tries_left -= 1
             may_help = bool(tries_left) and avoid > known
             if may_help and not await file.has_other_workers():
-                may_help = len(avoid) > 1 and error.status in RESTARTING
+                may_help = file.may_be_restarting(error)
                 avoid = frozenset()
             if not may_help or not (file.is_removed or await _is_still_there(fs, file.status)):
                 raise

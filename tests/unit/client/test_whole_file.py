@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import whole_file
+from pyalluxio.client.retry import RESTARTING
 from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
 
 WORKERS = ("w1", "w2")
@@ -34,6 +35,9 @@ class Writer:
 
     async def has_other_workers(self) -> bool:
         return not set(WORKERS) <= self.failed_workers
+
+    def may_be_restarting(self, error: AlluxioError) -> bool:
+        return error.status in RESTARTING
 
     async def fill(self) -> None:
         for worker in WORKERS:
