@@ -88,10 +88,10 @@ async def replace(masters: Quorum, process: ServerProcess, source: Path | None, 
 async def replace_all(
     masters: Quorum, workers: Sequence[ServerProcess], source: Path | None, delay: str, job: Job
 ) -> None:
-    """Do it as the documentation says: the workers, the standbys, the leader."""
+    """Do it as the documentation says: the workers, the standbys, the leader; on the way back the workers last."""
     leader = await masters.leader()
     standbys = [master for master in masters.masters if master is not leader]
-    for process in (*workers, *standbys, leader):
+    for process in (*workers, *standbys, leader) if source is None else (*standbys, leader, *workers):
         async with job.goes_on():
             await replace(masters, process, source, delay)
 
