@@ -80,6 +80,11 @@ def memory_bytes(main: int, serving: list[int]) -> int:
     return (_number(main, "status", "VmRSS") + sum(_number(pid, "status", "RssAnon") for pid in serving)) << 10
 
 
+def peak_memory_bytes(pid: int) -> int:
+    """Return the most resident memory that a process has had since its start."""
+    return _number(pid, "status", "VmHWM") << 10
+
+
 def _statistics(pid: int) -> list[str]:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
 
