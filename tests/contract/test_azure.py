@@ -22,10 +22,10 @@ from pyalluxio import ufs
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import DirectoryNotEmpty, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs import Ufs
-from pyalluxio.ufs.azure import AzureObjects
-from pyalluxio.ufs.azure_settings import of_azure
-from pyalluxio.ufs.object_store import ObjectUfs
-from pyalluxio.ufs.obstore_objects import PART_BYTES
+from pyalluxio.ufs.azure.azure import AzureObjects
+from pyalluxio.ufs.azure.settings import of_azure
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
 
 OK = 200
 pytestmark = pytest.mark.azure

@@ -28,7 +28,7 @@ from pyalluxio import ufs
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsFileDoesNotExist
 from pyalluxio.ufs import Ufs
-from pyalluxio.ufs.gcs import GcsObjects
+from pyalluxio.ufs.gcs.gcs import GcsObjects
 
 NO_GENERATION = "x-goog-if-generation-match"
 

@@ -11,8 +11,9 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.ufs import CreateOptions, local
-from pyalluxio.ufs.local import WRITE_BEHIND_BYTES, LocalUfs
+from pyalluxio.ufs import CreateOptions
+from pyalluxio.ufs.local import local
+from pyalluxio.ufs.local.local import WRITE_BEHIND_BYTES, LocalUfs
 
 
 class Written:

@@ -20,12 +20,13 @@ from tests.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
-from pyalluxio.ufs import CreateOptions, Ufs, s3_copy
-from pyalluxio.ufs.object_store import ObjectUfs
-from pyalluxio.ufs.s3 import S3Objects
-from pyalluxio.ufs.s3_parts import MIB, Cut, PartLimits
-from pyalluxio.ufs.s3_services import Service, service_at
-from pyalluxio.ufs.s3_settings import of_s3
+from pyalluxio.ufs import CreateOptions, Ufs
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.s3 import copy as s3_copy
+from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits
+from pyalluxio.ufs.s3.s3 import S3Objects
+from pyalluxio.ufs.s3.services import Service, service_at
+from pyalluxio.ufs.s3.settings import of_s3
 
 LARGE = 17 * MIB  # more than one part
 SILENCE_S = 1  # after which requests end in one test

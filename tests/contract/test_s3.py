@@ -22,9 +22,10 @@ from pyalluxio.errors import (
     NotLeader,
     UfsError,
 )
-from pyalluxio.ufs import Ufs, object_store
-from pyalluxio.ufs.objects import Stored
-from pyalluxio.ufs.s3 import S3Objects
+from pyalluxio.ufs import Ufs
+from pyalluxio.ufs.objects import object_store
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.s3.s3 import S3Objects
 
 PART = 16 << 20
 

@@ -12,7 +12,8 @@ from tests.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.s3_server import S3Server
 
 from pyalluxio import ufs
-from pyalluxio.ufs import Ufs, s3_encryption
+from pyalluxio.ufs import Ufs
+from pyalluxio.ufs.s3 import encryption as s3_encryption
 
 IS_MD5 = "alluxio.underfs.object.store.etag.is.md5"
 KINDS = {"a-kms": "aws:kms", "b-dsse": "aws:kms:dsse", "c-aes": "AES256"}

@@ -22,7 +22,7 @@ from tests.waiting import pace
 
 from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, UfsError
-from pyalluxio.ufs import s3_connection
+from pyalluxio.ufs.s3 import connection as s3_connection
 
 any_region = pytest.mark.skipif(VARIABLE in os.environ, reason="needs a service that takes any region, as moto's does")
 KEYS = {"s3a.accessKeyId": KEY_ID, "s3a.secretKey": SECRET, "alluxio.underfs.s3.max.error.retry": "0"}

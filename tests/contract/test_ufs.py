@@ -38,13 +38,14 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs import CreateOptions, MkdirOptions, Ufs, local
+from pyalluxio.ufs import CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.interface import UnsortedListing
-from pyalluxio.ufs.local import LocalUfs
-from pyalluxio.ufs.object_errors import Place
-from pyalluxio.ufs.object_store import ObjectUfs
-from pyalluxio.ufs.objects import Page, Permissions
-from pyalluxio.ufs.obstore_objects import ObstoreObjects
+from pyalluxio.ufs.local import local
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.objects.object_errors import Place
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.objects import Page, Permissions
+from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 
 PART_BYTES = 1 << 20  # no store uploads less than this in parts
 NAMES = [""" it's "so" 100% %41 a+b #1 a* [a] ~ a&b=c;d $HOME `id` {a,b} <a> a@b """, "-rf", "...", "a:b"]
@@ -301,8 +302,8 @@ class UfsContract:
 
     async def test_a_folder_of_several_pages(self, store: Ufs, root: str, monkeypatch: pytest.MonkeyPatch) -> None:
         """Sync lists in pages, and other calls at once: if the two differed, each sync would replace every file."""
-        monkeypatch.setattr("pyalluxio.ufs.obstore_objects.PAGE_KEYS", 2)
-        monkeypatch.setattr("pyalluxio.ufs.object_store.UNSORTED_BYTES_MAX", 100)
+        monkeypatch.setattr("pyalluxio.ufs.objects.obstore_objects.PAGE_KEYS", 2)
+        monkeypatch.setattr("pyalluxio.ufs.objects.object_store.UNSORTED_BYTES_MAX", 100)
         for number, name in enumerate(["a", "b", "c/x", "d", "é"]):
             await put(store, f"{root}/{name}", b"x" * number)
         whole = await store.list(root)

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from pyalluxio.ufs.interface import CreateOptions
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from tests.e2e.own_mounts import call, needs_mounts
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, InvalidArgument
-from pyalluxio.ufs.s3_connection import connect, located
-from pyalluxio.ufs.s3_settings import S3Settings, of_s3
+from pyalluxio.ufs.s3.connection import connect, located
+from pyalluxio.ufs.s3.settings import S3Settings, of_s3
 from tests.configuration import conf_of
 from tests.gcs_account import write_account
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.ufs import cross_device
+from pyalluxio.ufs.local import cross_device
 
 MARK = ".alluxio.0x0123456789ABCDEF.tmp"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from pyalluxio.ufs.folder_events import ENDED_AT_ONCE, FOLDERS_MAX, Changes, FolderEvents
+from pyalluxio.ufs.local.folder_events import ENDED_AT_ONCE, FOLDERS_MAX, Changes, FolderEvents
 
 
 async def changed(events: FolderEvents) -> Changes:

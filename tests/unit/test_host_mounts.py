@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyalluxio.ufs import host_mounts
-from pyalluxio.ufs.host_mounts import HostMount, is_same_mount
+from pyalluxio.ufs.local import host_mounts
+from pyalluxio.ufs.local.host_mounts import HostMount, is_same_mount
 
 
 def test_the_table_of_mounts_is_read_once(monkeypatch: pytest.MonkeyPatch) -> None:

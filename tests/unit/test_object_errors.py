@@ -14,7 +14,7 @@ from pyalluxio.errors import (
     UfsError,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs.object_errors import Place, translated
+from pyalluxio.ufs.objects.object_errors import Place, translated
 
 KEY_ID, SIGNATURE = "AKIAIOSFODNN7EXAMPLE", "bWq2s1WEIj+Ydj0vQ697zp+IXMU="
 PLACE = Place("S3", "data", "http://minio:9000", "s3a.accessKeyId and s3a.secretKey", "the.endpoint", "the.region")

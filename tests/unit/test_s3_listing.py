@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyalluxio.ufs.objects import Stored
-from pyalluxio.ufs.s3_listing import parsed
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.s3.listing import parsed
 
 MODIFIED = "<LastModified>1970-01-01T00:00:02.000Z</LastModified>"
 

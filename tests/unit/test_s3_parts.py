@@ -8,8 +8,8 @@ from itertools import pairwise
 import pytest
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.ufs.s3_parts import MIB, Cut, PartLimits, hash_of_parts, parts_in
-from pyalluxio.ufs.s3_services import service_at
+from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits, hash_of_parts, parts_in
+from pyalluxio.ufs.s3.services import service_at
 
 LIMITS = PartLimits()
 GIB, TIB = 1 << 30, 1 << 40

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Mapping
 
 from pyalluxio.errors import UfsFileDoesNotExist
 from pyalluxio.ufs.interface import Entries
-from pyalluxio.ufs.object_store import ObjectUfs
-from pyalluxio.ufs.objects import Objects, Page, Permissions, Stored
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
 
 NAMES = ("a", "a-", "a-b", "a.b", "a0", "b", "é", "\uffee", "\U0001f600", "", ".", "x\x01", "a b")
 

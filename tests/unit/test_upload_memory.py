@@ -16,11 +16,12 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from pyalluxio.errors import AlluxioError, ResourceExhausted
-from pyalluxio.ufs import obstore_objects, registry, upload_buffer
-from pyalluxio.ufs.obstore_objects import ObstoreObjects
-from pyalluxio.ufs.s3_parts import Cut
-from pyalluxio.ufs.s3_upload import S3Writer
-from pyalluxio.ufs.upload_buffer import UploadMemory
+from pyalluxio.ufs import registry
+from pyalluxio.ufs.objects import obstore_objects, upload_buffer
+from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
+from pyalluxio.ufs.objects.upload_buffer import UploadMemory
+from pyalluxio.ufs.s3.parts import Cut
+from pyalluxio.ufs.s3.upload import S3Writer
 from tests.waiting import until
 
 KB = 1 << 10

@@ -273,7 +273,7 @@ def require_name(file: Path) -> None:
 def _below(folder: Path, failures: list[AlluxioError]) -> Iterator[Path]:
     """Yield everything below a local folder, a folder before its content; what cannot be copied becomes a failure."""
 
-    from pyalluxio.ufs.local_trees import walk
+    from pyalluxio.ufs.local.local_trees import walk
 
     def fail(error: OSError) -> None:
         failures.append(refused(error, str(folder)))

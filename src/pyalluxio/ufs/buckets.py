@@ -9,14 +9,14 @@ from collections.abc import Mapping
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.ufs.azure import AzureObjects
-from pyalluxio.ufs.azure_settings import of_azure
-from pyalluxio.ufs.gcs import GcsObjects
+from pyalluxio.ufs.azure.azure import AzureObjects
+from pyalluxio.ufs.azure.settings import of_azure
+from pyalluxio.ufs.gcs.gcs import GcsObjects
 from pyalluxio.ufs.interface import Ufs
-from pyalluxio.ufs.object_store import ObjectUfs
-from pyalluxio.ufs.objects import Objects
-from pyalluxio.ufs.s3 import S3Objects
-from pyalluxio.ufs.s3_settings import of_gcs, of_s3
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.objects import Objects
+from pyalluxio.ufs.s3.s3 import S3Objects
+from pyalluxio.ufs.s3.settings import of_gcs, of_s3
 
 
 def open_bucket(uri: str, options: Mapping[str, str], conf: Configuration | None) -> Ufs:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.ufs.interface import Ufs
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -27,7 +27,7 @@ def _open_bucket(uri: str, options: Mapping[str, str], conf: Configuration | Non
 
 
 def _open_hdfs(uri: str, options: Mapping[str, str], conf: Configuration | None) -> Ufs:
-    from pyalluxio.ufs.hdfs_settings import open_hdfs
+    from pyalluxio.ufs.hdfs.settings import open_hdfs
 
     return open_hdfs(uri, options, conf)
 

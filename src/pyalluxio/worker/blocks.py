@@ -30,7 +30,7 @@ from typing import NamedTuple, TypeVar
 
 from pyalluxio.errors import ConfigurationError, InvariantViolated, Unavailable
 from pyalluxio.ids import BlockId, SessionId
-from pyalluxio.ufs.host_mounts import file_system_type
+from pyalluxio.ufs.local.host_mounts import file_system_type
 from pyalluxio.worker.block_io import failed
 from pyalluxio.worker.store import Location
 from pyalluxio.worker.store.file_ids import GROUP_BITS

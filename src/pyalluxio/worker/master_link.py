@@ -21,7 +21,7 @@ from pyalluxio.client.leader import LeaderFinder, is_unreachable
 from pyalluxio.client.retry import RETRYABLE, Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.ufs import fingerprint
-from pyalluxio.ufs.nested_mounts import mounts_of
+from pyalluxio.ufs.local.nested_mounts import mounts_of
 from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb
 from pyalluxio.wire.gen import common_pb2

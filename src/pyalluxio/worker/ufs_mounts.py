@@ -11,7 +11,7 @@ from msgspec import Struct
 from pyalluxio import ufs
 from pyalluxio.errors import InvalidArgument, NotFound
 from pyalluxio.ufs import Ufs
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import overflow_path
 from pyalluxio.worker.shared_folder import UNKNOWN_FOLDER, MastersFolder, SharedFolder
 

@@ -12,7 +12,7 @@ from pyalluxio.cli.storage.contract import TESTS
 from pyalluxio.conf import Configuration
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import Ufs
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from tests.s3_server import S3Server
 from tests.unit.cli.conftest import Run
 

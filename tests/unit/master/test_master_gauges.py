@@ -40,7 +40,7 @@ from pyalluxio.processes.master_gauges import (
     storage_timers,
 )
 from pyalluxio.ufs.call_times import UfsCallTimes, timed
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from tests.unit.master.master_harness import DAY_MS, MUST_CACHE, Disk, Harness
 from tests.unit.web.cluster_facts import journal
 from tests.waiting import until

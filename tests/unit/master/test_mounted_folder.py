@@ -10,10 +10,10 @@ import pytest
 
 from pyalluxio.errors import UfsError
 from pyalluxio.master.namespace.mounted_folder import FolderRecord, MountedFolder
-from pyalluxio.ufs import known_folder
-from pyalluxio.ufs.host_mounts import HostMount, is_mount_point, mount_of
-from pyalluxio.ufs.known_folder import KnownFolder
-from pyalluxio.ufs.nested_mounts import KnownMount, mounts_of, text_of
+from pyalluxio.ufs.local import known_folder
+from pyalluxio.ufs.local.host_mounts import HostMount, is_mount_point, mount_of
+from pyalluxio.ufs.local.known_folder import KnownFolder
+from pyalluxio.ufs.local.nested_mounts import KnownMount, mounts_of, text_of
 from tests.unit.master.master_harness import Disk
 
 

@@ -9,9 +9,9 @@ import pytest
 
 from pyalluxio.errors import UfsError
 from pyalluxio.master.namespace.mounted_folder import FolderRecord, MountedFolder
-from pyalluxio.ufs import nested_mounts
-from pyalluxio.ufs.known_folder import KnownFolder
-from pyalluxio.ufs.nested_mounts import KNOWN_MAX, USED_MAX, KnownMount, NestedMounts, mounts_of, text_of
+from pyalluxio.ufs.local import nested_mounts
+from pyalluxio.ufs.local.known_folder import KnownFolder
+from pyalluxio.ufs.local.nested_mounts import KNOWN_MAX, USED_MAX, KnownMount, NestedMounts, mounts_of, text_of
 from tests.unit.master.master_harness import Disk
 
 

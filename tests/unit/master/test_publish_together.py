@@ -11,7 +11,8 @@ import pytest
 
 from pyalluxio.errors import NotLeader
 from pyalluxio.master.persist.publish_together import GROUP_FILES_MAX
-from pyalluxio.ufs import CreateOptions, UfsStatus, local
+from pyalluxio.ufs import CreateOptions, UfsStatus
+from pyalluxio.ufs.local import local
 from tests.unit.master.master_harness import CACHE_THROUGH, Disk, Harness, settle
 from tests.waiting import until
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvariantViolated, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id
 from pyalluxio.ufs import CreateOptions, Ufs, UfsWriter, fingerprint
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb

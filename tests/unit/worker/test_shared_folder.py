@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import UfsFileDoesNotExist, Unavailable
-from pyalluxio.ufs import host_mounts, known_folder, nested_mounts, shared_folder
-from pyalluxio.ufs.host_mounts import HostMount
-from pyalluxio.ufs.nested_mounts import KnownMount
+from pyalluxio.ufs.local import host_mounts, known_folder, nested_mounts, shared_folder
+from pyalluxio.ufs.local.host_mounts import HostMount
+from pyalluxio.ufs.local.nested_mounts import KnownMount
 from pyalluxio.worker import shared_folder as worker_folder
 from pyalluxio.worker.shared_folder import MastersFolder, SharedFolder
 

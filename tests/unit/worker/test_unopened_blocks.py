@@ -15,9 +15,9 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from pyalluxio.ids import block_id
-from pyalluxio.ufs import host_mounts
-from pyalluxio.ufs.known_folder import FolderWatch
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local import host_mounts
+from pyalluxio.ufs.local.known_folder import FolderWatch
+from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from tests.unit.worker.harness import running_worker
 

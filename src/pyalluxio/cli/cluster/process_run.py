@@ -22,7 +22,7 @@ from pyalluxio.obs.standard_output import copy_log_if_wanted
 from pyalluxio.processes import installation, proc, ready
 from pyalluxio.processes.local_process import make_folder
 from pyalluxio.processes.validation import folders
-from pyalluxio.ufs import upload_buffer
+from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire import open_files
 
 logger = logging.getLogger(__name__)

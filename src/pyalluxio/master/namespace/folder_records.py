@@ -17,8 +17,8 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import FOLDER
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import INODES, ReadTx, Store
-from pyalluxio.ufs.known_folder import KnownFolder
-from pyalluxio.ufs.nested_mounts import KnownMount, mounts_of, text_of
+from pyalluxio.ufs.local.known_folder import KnownFolder
+from pyalluxio.ufs.local.nested_mounts import KnownMount, mounts_of, text_of
 
 # Not part of the folder's own record, which earlier versions read; they hide every attribute with this prefix.
 _INSIDE = f"{FOLDER}.inside"

@@ -32,10 +32,10 @@ from pyalluxio.ufs.interface import (
     UfsStatus,
     UfsWriter,
 )
-from pyalluxio.ufs.known_folder import KnownFolder, is_unmounted, look_at, number_of
-from pyalluxio.ufs.local import LocalUfs, in_thread, local_path
-from pyalluxio.ufs.nested_mounts import KnownMount, NestedMounts
-from pyalluxio.ufs.shared_folder import SAME_FOR_ALL
+from pyalluxio.ufs.local.known_folder import KnownFolder, is_unmounted, look_at, number_of
+from pyalluxio.ufs.local.local import LocalUfs, in_thread, local_path
+from pyalluxio.ufs.local.nested_mounts import KnownMount, NestedMounts
+from pyalluxio.ufs.local.shared_folder import SAME_FOR_ALL
 
 log = logging.getLogger(__name__)
 

@@ -29,8 +29,8 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Part, path_of
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.ufs.in_parallel import in_parallel
 from pyalluxio.ufs.interface import Entries, TreePage, Ufs, UnsortedListing
+from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
 

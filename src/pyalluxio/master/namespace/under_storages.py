@@ -31,7 +31,7 @@ from pyalluxio.path import is_temporary
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
-from pyalluxio.ufs.local import LocalUfs
+from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.registry import open as open_ufs
 
 log = logging.getLogger(__name__)

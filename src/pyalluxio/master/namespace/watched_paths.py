@@ -22,12 +22,12 @@ from pyalluxio.master.namespace.storage_findings import StorageFailed, Wanted
 from pyalluxio.master.namespace.sync_portion import SyncPortion
 from pyalluxio.master.namespace.ufs_sync import FirstSync, Metadata
 from pyalluxio.master.ops import sync_points
-from pyalluxio.ufs.folder_events import FolderEvents
-from pyalluxio.ufs.host_mounts import file_system_type
-from pyalluxio.ufs.in_parallel import in_parallel
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Ufs
-from pyalluxio.ufs.local import LocalUfs, in_thread, local_path
-from pyalluxio.ufs.shared_folder import OWN_DISKS
+from pyalluxio.ufs.local.folder_events import FolderEvents
+from pyalluxio.ufs.local.host_mounts import file_system_type
+from pyalluxio.ufs.local.local import LocalUfs, in_thread, local_path
+from pyalluxio.ufs.local.shared_folder import OWN_DISKS
+from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
 

@@ -16,8 +16,8 @@ from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.file_messages import file_info_message
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.ufs.local import LocalUfs
-from pyalluxio.ufs.nested_mounts import text_of
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.nested_mounts import text_of
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call

@@ -1,0 +1,248 @@
+"""Azure's blobs: obstore transfers the data; separate requests cover what obstore does not support.
+
+A copy may continue after the service has accepted it. Until it ends, the target is empty, and its source is needed.
+
+A directory may be an empty blob `directory` that Hadoop's driver has marked, an empty blob `directory/`, or a real one
+in accounts with hierarchical namespaces. Those are deleted after everything in them, other real directories included.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import time
+from collections.abc import AsyncIterator, Mapping
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+import obstore
+
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    ConfigurationError,
+    UfsAccessDenied,
+    UfsError,
+    UfsFileDoesNotExist,
+)
+from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
+from pyalluxio.ufs.azure.requests import AzureRequests
+from pyalluxio.ufs.azure.settings import AzureSettings
+from pyalluxio.ufs.objects.object_errors import code_of
+from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
+from pyalluxio.ufs.objects.obstore_client import READ_TIMEOUT_S, client_options, upload_timeout_s
+from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES, ObstoreObjects, stored
+from pyalluxio.ufs.objects.unusual_keys import is_path
+
+log = logging.getLogger(__name__)
+
+COPY_SILENCE_S = 900.0  # without progress
+PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0  # between two checks of a copy
+
+
+def _is_marked(headers: Mapping[str, str]) -> bool:
+    return headers.get("x-ms-resource-type") == "directory" or headers.get(f"x-ms-meta-{IS_FOLDER}") == "true"
+
+
+class AzureObjects(ObstoreObjects):
+    """One container.
+
+    copy_silence_s  a copy without progress for this long has failed
+    read_timeout_s  silence that ends a request
+    """
+
+    def __init__(
+        self, settings: AzureSettings, copy_silence_s: float = COPY_SILENCE_S, read_timeout_s: float = READ_TIMEOUT_S
+    ) -> None:
+        permissions = Permissions("", "", 0o700)
+        super().__init__(settings.type_name, settings.place, self._open, permissions, self._open_patiently)
+        self._settings = settings
+        self._copy_silence_s = copy_silence_s
+        self._read_timeout_s = read_timeout_s
+        self._has_real_directories: bool | None = None  # not known yet
+        self._requests = AzureRequests(settings.container, self._opened)
+        address = f"{settings.config['endpoint']}/{settings.container}"
+        self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, self._end_copy, address)
+
+    def _open(self) -> Any:
+        return self._opened(self._settings.container)
+
+    def _open_patiently(self) -> Any:
+        return self._opened(
+            self._settings.container, read_timeout_s=upload_timeout_s(UPLOADED_BYTES, self._read_timeout_s)
+        )
+
+    def _opened(self, container: str, path: str = "", read_timeout_s: float | None = None) -> Any:
+        from obstore.store import AzureStore
+
+        config: Any = {**self._settings.config, "endpoint": self._settings.config["endpoint"] + path}
+        return AzureStore(
+            container, config=config, client_options=client_options(read_timeout_s or self._read_timeout_s)
+        )
+
+    async def _ask(
+        self, method: str, key: str, headers: Mapping[str, str] | None = None, **query: str
+    ) -> Mapping[str, str] | None:
+        return await self._call(self._requests.ask(await self._store(), method, key, headers, **query), key)
+
+    async def _list(self, prefix: str, query: Mapping[str, str]) -> bytes:
+        return await self._call(self._requests.list(await self._store(), query), prefix)
+
+    # --- directories -----------------------------------------------------------------------------------------------
+
+    def _is_directory(self, attributes: Mapping[str, str]) -> bool:
+        return any(name.lower() == IS_FOLDER and text == "true" for name, text in attributes.items())
+
+    async def head(self, key: str) -> Stored | None:
+        if not is_path(key):
+            return await self._keys.head(key)
+        only_head: Any = {"head": True}
+        try:
+            found = await self._call(obstore.get_async(await self._store(), key, options=only_head), key)
+        except UfsFileDoesNotExist:
+            return None
+        return None if self._is_directory(found.attributes) else stored(found.meta)
+
+    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        """Yield the objects that obstore lists, and at the end the directory's own marker, which it leaves out."""
+        directory = prefix.rstrip("/")
+        is_whole = not delimited and page_max > 1
+        if is_whole and await self._is_hierarchical(directory) and (not directory or await self._has_marker(directory)):
+            async for page in self._walk(prefix):
+                yield page
+            return
+        is_empty = True
+        async for page in super().pages(prefix, delimited=delimited, page_max=page_max):
+            is_empty = is_empty and not page.objects and not page.prefixes
+            yield page
+        if directory and (is_empty or is_whole) and await self._has_marker(directory):
+            yield Page([Stored(prefix, 0)])
+
+    async def _walk(self, prefix: str) -> AsyncIterator[Page]:
+        """Yield everything below a real directory, which comes after its content."""
+        async for page in super().pages(prefix, delimited=True):
+            yield Page(page.objects)
+            for below in page.prefixes:
+                async for deeper in self._walk(below):
+                    yield deeper
+        if prefix:
+            yield Page([Stored(prefix, 0)])
+
+    async def _is_hierarchical(self, directory: str) -> bool:
+        """Return whether directories are real here; checked until a directory shows it."""
+        if self._has_real_directories is None:
+            if not directory:
+                async for page in super().pages("", delimited=True):
+                    directory = next(iter(page.prefixes), "").rstrip("/")
+            found = await self._look_at(directory) if directory else None
+            if found is not None:
+                self._has_real_directories = "x-ms-resource-type" in found  # of files, too
+        return bool(self._has_real_directories)
+
+    async def _look_at(self, key: str) -> Mapping[str, str] | None:
+        """Return the headers of a blob or real directory; None if there is none, or if only this request is refused.
+
+        That happens to names with special characters where obstore has to sign the address.
+        """
+        try:
+            return await self._ask("HEAD", key)
+        except (ConfigurationError, UfsAccessDenied) as error:
+            log.debug("Whether %s is a folder is unknown: %s", key, error)
+            return None
+
+    async def _has_marker(self, directory: str) -> bool:
+        async for _ in self._own_markers(directory):
+            return True
+        return False
+
+    async def _own_markers(self, directory: str) -> AsyncIterator[str]:
+        """Yield the keys of the empty blobs, or of the real directory, that mark a directory."""
+        for key in (directory, f"{directory}/"):
+            found = await self._look_at(key)
+            if found is not None and (key.endswith("/") or _is_marked(found)):
+                yield key
+
+    async def _delete_marker(self, directory: str) -> None:
+        await super()._delete_marker(directory)
+        async for key in self._own_markers(directory):
+            await self._ask("DELETE", key)
+
+    async def _delete_same(self, known: Stored) -> Stored | None:
+        try:
+            if known.content_hash is not None:
+                await self._ask("DELETE", known.key, {"If-Match": f'"{known.content_hash}"'})
+                return None
+        except (AlreadyExists, ConfigurationError, UfsAccessDenied) as error:  # the last two as in _look_at
+            log.debug("%s is compared before it is deleted: %s", known.key, error)
+        return await super()._delete_same(known)
+
+    # --- copies ----------------------------------------------------------------------------------------------------
+
+    async def copy(self, source: Stored, target: str) -> None:
+        if not is_path(source.key):
+            await self._keys.copy(source, target)
+            return
+        if not await self._begin_copy(source.key, target):
+            # An interrupted master has begun a copy, perhaps of another version. This one follows in any case.
+            with contextlib.suppress(UfsError):
+                await self._end_copy(source, target)
+            if not await self._begin_copy(source.key, target):
+                raise UfsError(f"{self._place.bucket}/{target} is the target of another copy: try again later.")
+        await self._end_copy(source, target)
+
+    async def is_copy(self, source: Stored, target: Stored) -> bool:
+        # The service stores the source of a copied blob until the blob is replaced.
+        found = await self._look_at(target.key) or {}
+        copied_from = unquote(urlsplit(found.get("x-ms-copy-source", "")).path)
+        return copied_from.endswith(f"/{self._place.bucket}/{source.key}") or await super().is_copy(source, target)
+
+    async def _begin_copy(self, source: str, target: str) -> bool:
+        """Return False if the target still waits for another copy."""
+        try:
+            await obstore.copy_async(await self._store(), source, target)
+        except Exception as error:
+            if code_of(error) == "PendingCopyOperation":
+                return False
+            raise await self._explained(error, source) from None
+        return True
+
+    async def _end_copy(self, source: Stored, target: str) -> None:
+        """Wait until the target is complete. Raises UfsError: the copy has failed, and is deleted."""
+        progress, since_s, pause_s = "", time.monotonic(), PAUSE_MIN_S
+        while True:
+            found = await self._state_of_copy(source, target)
+            state = found.get("x-ms-copy-status", "success")
+            if state == "success":
+                return
+            if found.get("x-ms-copy-progress", "") != progress:
+                progress, since_s = found.get("x-ms-copy-progress", ""), time.monotonic()
+            is_silent = time.monotonic() - since_s > self._copy_silence_s
+            if state != "pending" or is_silent:
+                await self._drop_copy(target, found.get("x-ms-copy-id", "") if state == "pending" else "")
+                why = found.get("x-ms-copy-status-description") or f"the service reports it as {state}"
+                why = f"there was no progress for {self._copy_silence_s:g} s" if is_silent else why
+                raise UfsError(
+                    f"Azure did not copy {source.key} to {target}: {why}. The source is unchanged; try again."
+                )
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+    async def _state_of_copy(self, source: Stored, target: str) -> Mapping[str, str]:
+        """Return the headers that describe a copy."""
+        try:
+            found = await self._ask("HEAD", target)
+        except AlluxioError:
+            # Azure refuses obstore's signature if a name has special characters. The target is empty until the end.
+            there = await self.head(target)
+            is_complete = there is not None and there.length_bytes == source.length_bytes
+            return {"x-ms-copy-status": "success" if is_complete else "pending"}
+        return {"x-ms-copy-status": "aborted"} if found is None else found
+
+    async def _drop_copy(self, target: str, copy_id: str) -> None:
+        if copy_id:
+            try:
+                await self._ask("PUT", target, {"x-ms-copy-action": "abort"}, comp="copy", copyid=copy_id)
+            except UfsError:
+                pass  # it has ended meanwhile; if the target is still in use, deleting it fails, which is logged
+        await self.delete([target])

@@ -1,0 +1,80 @@
+"""Azure's blobs whose keys are not paths, accessed by separate requests."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from email.utils import parsedate_to_datetime
+from typing import Any
+from urllib.parse import unquote
+from xml.etree import ElementTree as ET
+
+from pyalluxio.ufs.objects.objects import Page, Stored
+from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
+
+IS_FOLDER = "hdi_isfolder"  # metadata that Hadoop's driver sets, and the service for real directories
+
+
+class AzureKeys(UnusualKeys):
+    """One container.
+
+    ask       sends a request, like `AzureRequests.ask`
+    list      sends a request for a listing, and returns its body
+    end_copy  waits until a copy is complete
+    address   of the container
+    """
+
+    def __init__(
+        self,
+        ask: Callable[..., Awaitable[Mapping[str, str] | None]],
+        list_blobs: Callable[..., Awaitable[bytes]],
+        end_copy: Callable[[Stored, str], Awaitable[None]],
+        address: str,
+    ) -> None:
+        self._ask = ask
+        self._list = list_blobs
+        self._end_copy = end_copy
+        self._address = address
+
+    async def page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
+        query = {"restype": "container", "comp": "list", "include": "metadata", "prefix": prefix}
+        query |= {"maxresults": str(page_max)} | ({"delimiter": "/"} if delimited else {})
+        query |= {"marker": after} if after else {}
+        root = ET.fromstring(await self._list(prefix, query))
+        blobs = [_blob(item) for item in root.iter("Blob")]
+        return Page(blobs, [_name(item) for item in root.iter("BlobPrefix")]), root.findtext("NextMarker") or ""
+
+    async def head(self, key: str) -> Stored | None:
+        found = await self._ask("HEAD", key)
+        if found is None:
+            return None
+        return _stored(key, found["Content-Length"], found["Last-Modified"], found.get("ETag"))
+
+    async def put_empty(self, key: str) -> None:
+        await self._ask("PUT", key, {"x-ms-blob-type": "BlockBlob"})
+
+    async def copy(self, source: Stored, target: str) -> None:
+        await self._ask("PUT", target, {"x-ms-copy-source": f"{self._address}/{quoted(source.key)}"})
+        await self._end_copy(source, target)
+
+    async def delete(self, key: str) -> None:
+        await self._ask("DELETE", key)
+
+
+def _blob(item: Any) -> Stored:
+    about = item.find("Properties")
+    key = _name(item)
+    is_folder = item.findtext(f"Metadata/{IS_FOLDER}") == "true" or about.findtext("ResourceType") == "directory"
+    if is_folder and not key.endswith("/"):
+        return Stored(f"{key}/", 0)
+    return _stored(key, about.findtext("Content-Length"), about.findtext("Last-Modified"), about.findtext("Etag"))
+
+
+def _name(item: Any) -> str:
+    found = item.find("Name")
+    text = found.text or ""
+    return unquote(text) if found.get("Encoded") == "true" else text
+
+
+def _stored(key: str, length: str | None, modified: str, tag: str | None) -> Stored:
+    modified_ms = int(parsedate_to_datetime(modified).timestamp() * 1000)
+    return Stored(key, int(length or 0), modified_ms, None if tag is None else tag.strip('"'))

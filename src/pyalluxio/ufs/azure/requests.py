@@ -1,0 +1,128 @@
+"""Requests to Azure that obstore does not offer: those whose result is in the headers, and keys that end with a slash.
+
+They are signed with the account's key, or have a token of the registered application. Without either, obstore signs
+their URL with the credentials that it finds.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import hmac
+import threading
+import time
+from collections.abc import Callable, Mapping
+from datetime import timedelta
+from email.utils import formatdate
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import quote, urlencode, urlsplit
+
+from pyalluxio.ufs.objects.http_connections import Refused, connections
+from pyalluxio.ufs.objects.unusual_keys import quoted
+
+VERSION = "2021-12-02"
+VALID_FOR = timedelta(minutes=15)
+SCOPE = "https://storage.azure.com/.default"  # in every cloud
+RENEWED_BEFORE_S = 300
+
+# The headers whose values are signed without their names, in this order; those of a body are empty here.
+_SIGNED = [f"Content-{name}" for name in ("Encoding", "Language", "Length", "MD5", "Type")]
+_SIGNED += ["Date", "If-Modified-Since", "If-Match", "If-None-Match", "If-Unmodified-Since", "Range"]
+
+
+class AzureRequests:
+    """Requests to one container.
+
+    open_store  returns obstore's store for a container and a path above it; an empty container stands for a slash
+    """
+
+    def __init__(self, container: str, open_store: Callable[[str, str], Any]) -> None:
+        self._container = container
+        self._open_store = open_store
+        self._pool: Any = None
+        self._renewing = threading.Lock()
+        self._token = ""
+        self._token_until_s = 0.0
+
+    async def ask(
+        self, store: Any, method: str, key: str, headers: Mapping[str, str] | None = None, **query: str
+    ) -> Mapping[str, str] | None:
+        """Return the headers of the reply, with case-insensitive names; None if there is no such object.
+
+        store  the container's
+
+        Raises:   Refused: by the service.  urllib3's HTTPError: no reply.
+        """
+        answer = await asyncio.to_thread(self._ask, store, method, key, headers or {}, query)
+        found: Mapping[str, str] | None = None if answer is None else answer.headers
+        return found
+
+    async def list(self, store: Any, query: Mapping[str, str]) -> bytes:
+        """Return the body of a listing. Raises like `ask`; needs the account's key or an application's token."""
+        answer = await asyncio.to_thread(self._ask, store, "GET", "", {}, query)
+        if answer is None:
+            raise Refused("ContainerNotFound")
+        return bytes(answer.data)
+
+    def _ask(self, store: Any, method: str, key: str, headers: Mapping[str, str], query: Mapping[str, str]) -> Any:
+        known = store.config
+        address = f"{known['endpoint']}/{self._container}{f'/{quoted(key)}' if key else ''}"
+        if self._pool is None:
+            self._pool = connections(urlsplit(known["endpoint"]))
+        if account_key := known.get("account_key"):
+            headers = _signed(method, address, headers, query, known["account_name"], account_key)
+        elif known.get("client_secret"):
+            headers = {**headers, "x-ms-version": VERSION, "Authorization": f"Bearer {self._current_token(known)}"}
+        elif not key:
+            raise Refused("AuthenticationFailed")  # obstore signs addresses of blobs, not of listings
+        else:
+            address = self._signed_address(store, method, key)
+        more = urlencode(query)
+        if more:
+            address += f"{'&' if '?' in address else '?'}{more}"
+        answer = self._pool.request(method, address, headers=headers)
+        if answer.status == HTTPStatus.NOT_FOUND:
+            return None
+        if answer.status >= HTTPStatus.BAD_REQUEST:
+            raise Refused(answer.headers.get("x-ms-error-code") or str(answer.status))
+        return answer
+
+    def _current_token(self, known: Mapping[str, str]) -> str:
+        with self._renewing:
+            if time.monotonic() > self._token_until_s:
+                fields = {name: known[name] for name in ("client_id", "client_secret")}
+                fields |= {"grant_type": "client_credentials", "scope": SCOPE}
+                address = f"{known['authority_host']}/{known['tenant_id']}/oauth2/v2.0/token"
+                answer = self._pool.request("POST", address, fields=fields, encode_multipart=False)
+                if answer.status >= HTTPStatus.BAD_REQUEST:
+                    raise Refused("AuthenticationFailed")
+                found = answer.json()
+                self._token = found["access_token"]
+                self._token_until_s = time.monotonic() + int(found["expires_in"]) - RENEWED_BEFORE_S
+            return self._token
+
+    def _signed_address(self, store: Any, method: str, key: str) -> str:
+        import obstore
+
+        if key.endswith("/"):
+            store, key = self._open_store("", f"/{self._container}/{quote(key.rstrip('/'))}"), ""
+        # Only obstore's GET includes the permission to read, which a HEAD needs.
+        signed_for: Any = "GET" if method == "HEAD" else method
+        try:
+            return str(obstore.sign(store, signed_for, key, VALID_FOR))
+        except Exception:  # it has credentials that cannot sign, such as a URL signed elsewhere
+            raise Refused("AuthenticationFailed") from None
+
+
+def _signed(
+    method: str, address: str, headers: Mapping[str, str], query: Mapping[str, str], account: str, account_key: str
+) -> dict[str, str]:
+    """Return the headers of a request without a body, and the signature that Azure calls SharedKey."""
+    own = {"x-ms-date": formatdate(usegmt=True), "x-ms-version": VERSION, **headers}
+    lines = [method, *(own.get(name, "") for name in _SIGNED)]
+    lines += [f"{name}:{own[name]}" for name in sorted(own) if name.startswith("x-ms-")]
+    lines += [f"/{account}{urlsplit(address).path}", *(f"{name}:{query[name]}" for name in sorted(query))]
+    digest = hmac.digest(base64.b64decode(account_key), "\n".join(lines).encode(), hashlib.sha256)
+    return {**own, "Authorization": f"SharedKey {account}:{base64.b64encode(digest).decode()}"}

@@ -1,0 +1,60 @@
+"""Google Cloud Storage by a service account: obstore, and requests for the markers of Alluxio 2.9.
+
+Those are empty objects `folder/`, a key that obstore cannot name.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+from pyalluxio.conf import Configuration
+from pyalluxio.ufs.gcs.requests import GcsRequests
+from pyalluxio.ufs.objects.object_errors import Place
+from pyalluxio.ufs.objects.objects import Permissions
+from pyalluxio.ufs.objects.obstore_client import READ_TIMEOUT_S, client_options, upload_timeout_s
+from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES, ObstoreObjects
+from pyalluxio.ufs.s3.settings import gcs_endpoint, mode
+
+log = logging.getLogger(__name__)
+
+ACCOUNT = "fs.gcs.credential.path"
+
+
+class GcsObjects(ObstoreObjects):
+    """One bucket."""
+
+    def __init__(self, bucket: str, conf: Configuration) -> None:
+        self._bucket = bucket
+        self._account = conf.text_or_none(ACCOUNT)
+        self._endpoint = gcs_endpoint(conf)
+        suffix = "alluxio.underfs.gcs.directory.suffix"
+        if conf.text_or_none(suffix) not in (None, "/"):
+            log.warning(
+                "%s=%s has no effect with a service account: its folders show up as empty files. Use "
+                "fs.gcs.accessKeyId and fs.gcs.secretAccessKey.",
+                suffix,
+                conf.text(suffix),
+            )
+        place = Place("Google Cloud Storage", bucket, self._endpoint.partition("://")[2], ACCOUNT, "the network")
+        permissions = Permissions("", "", mode(conf, "alluxio.underfs.gcs.default.mode"))
+        super().__init__("gcs", place, self._open, permissions, self._open_patiently)
+        self._unusual_keys = self._keys = GcsRequests(self._endpoint, place, self._opened)
+
+    def _open(self) -> Any:
+        return self._opened(self._endpoint, self._bucket)
+
+    def _open_patiently(self) -> Any:
+        return self._opened(self._endpoint, self._bucket, upload_timeout_s(UPLOADED_BYTES))
+
+    def _opened(self, address: str, bucket: str, read_timeout_s: float = READ_TIMEOUT_S) -> Any:
+        from obstore.store import GCSStore
+
+        config: Any = {"base_url": address}
+        if self._account:
+            config["application_credentials"] = self._account
+        return GCSStore(bucket, config=config, client_options=client_options(read_timeout_s))
+
+    async def _delete_marker(self, directory: str) -> None:
+        await super()._delete_marker(directory)
+        await self._keys.delete(f"{directory}/")

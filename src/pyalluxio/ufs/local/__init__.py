@@ -1,0 +1,1 @@
+"""Folders of this host, NAS mounts among them, as under storage."""

@@ -1,0 +1,102 @@
+"""Owners, groups and modes of local files, by the names of this machine. These functions block."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import grp
+import logging
+import os
+import pwd
+import socket
+import stat
+import time
+
+from pyalluxio.errors import UfsError
+from pyalluxio.ufs.local.inherited_group import group_id_given, is_first_group, may_keep_bit
+
+log = logging.getLogger(__name__)
+
+MODE_BITS = 0o777
+
+
+def this_minute() -> int:
+    """Return the number for which names and ids are cached."""
+    return int(time.monotonic() // 60)
+
+
+@functools.lru_cache(maxsize=4096)
+def user_name(uid: int, minute: int) -> str:
+    """Return the user's name; `minute` makes a cached result expire."""
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        return str(uid)
+
+
+@functools.lru_cache(maxsize=4096)
+def group_name(gid: int, minute: int) -> str:
+    """Return the group's name, like `user_name`."""
+    try:
+        return grp.getgrgid(gid).gr_name
+    except KeyError:
+        return str(gid)
+
+
+def given_group(path: str) -> str:
+    """Return the group that a path's folder gives to new files, "" if none."""
+    given = group_id_given(os.path.dirname(path))
+    return "" if given is None else group_name(given, this_minute())
+
+
+def take_group(path: str, found: os.stat_result, folder: str) -> None:
+    """Set the group that a new file would have inherited if it had been created in its folder."""
+    with contextlib.suppress(OSError):
+        given = group_id_given(folder)
+        is_chosen = found.st_gid != os.getegid() and not is_first_group(found.st_uid, found.st_gid)
+        if given not in (None, found.st_gid) and not is_chosen:
+            os.chown(path, -1, given)
+
+
+def set_new_mode(directory: str, mode: int) -> None:
+    """Set the permissions of a new directory, unless they are already right and the change would reset its group.
+
+    The system clears the set-group-id bit when the mode is changed by a process that is not in the group.
+    """
+    found = os.stat(directory)
+    if found.st_mode & MODE_BITS != mode & MODE_BITS and (not found.st_mode & stat.S_ISGID or may_keep_bit(found)):
+        set_mode(directory, mode)
+
+
+def set_mode(path: str, mode: int) -> None:
+    """Set the permissions; a directory keeps its set-group-id and sticky bits."""
+    found = os.stat(path)
+    kept = found.st_mode & (stat.S_ISGID | stat.S_ISVTX) if stat.S_ISDIR(found.st_mode) else 0
+    os.chmod(path, mode & MODE_BITS | kept)
+
+
+def set_owner(path: str, owner: str, group: str) -> None:
+    """Set owner and group; an empty one stays. Raises UfsError: this host does not know the name."""
+    try:
+        uid, gid = _ids_of(owner, group, this_minute())
+    except KeyError as error:
+        raise UfsError(
+            f"Cannot set owner {owner!r} and group {group!r} of {path}: {socket.gethostname()} does not know {error}."
+        ) from error
+    os.chown(path, uid, gid)
+
+
+@functools.lru_cache(maxsize=4096)
+def _ids_of(owner: str, group: str, minute: int) -> tuple[int, int]:
+    """Return the ids for `chown`; `minute` makes a cached result expire. Raises KeyError."""
+    return pwd.getpwnam(owner).pw_uid if owner else -1, grp.getgrnam(group).gr_gid if group else -1
+
+
+def try_owner(path: str, owner: str, group: str) -> None:
+    """Set the owner of a new path if possible; usually only root can."""
+    if not owner and not group:
+        return
+    try:
+        set_owner(path, owner, group)
+    except (OSError, UfsError) as error:
+        log.debug("kept the owner of %s: %s", path, error)

@@ -1,0 +1,41 @@
+"""The inode number by which a worker checks that its folder is the same as the master's."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from pyalluxio.ufs.local.host_mounts import file_system_type
+
+# File systems of one host.
+OWN_DISKS = frozenset({"bcachefs", "btrfs", "ext2", "ext3", "ext4", "f2fs", "jfs", "reiserfs", "tmpfs", "xfs", "zfs"})
+# With others, the number may differ between hosts: FUSE, SMB, overlays.
+SAME_FOR_ALL = OWN_DISKS | {"nfs", "nfs4"}
+
+
+def inode_for_others(folder: str) -> int | None:
+    """Return the folder's inode number if it is the same on all hosts that mount it, else None."""
+    try:
+        inode = _inode(folder)
+        return inode if file_system_type(folder) in SAME_FOR_ALL else None
+    except OSError:
+        return None
+
+
+def is_own_folder(root: str, path: str, inode: int) -> bool:
+    """Return whether `path` would be on a local disk of this host, not in the shared folder with this inode.
+
+    root  the mounted folder; file systems that are mounted below it may be shared
+    """
+    try:
+        if _inode(root) == inode:
+            return False
+        parent = next(folder for folder in Path(path).parents if folder.is_dir())
+        return file_system_type(str(parent)) in OWN_DISKS
+    except OSError:
+        return False  # opening the file raises the error
+
+
+def _inode(folder: str) -> int:
+    # The dot, which a Path would drop, triggers an automount.
+    return os.stat(f"{folder}/.").st_ino  # noqa: PTH116

@@ -1,0 +1,1 @@
+"""What all object stores share: files and folders made of keys."""

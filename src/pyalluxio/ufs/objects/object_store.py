@@ -1,0 +1,651 @@
+"""Under storage on an object store: directories and renames for keys that have neither.
+
+Rules, those of Alluxio 2.9 unless marked as different:
+
+- A directory exists if any key begins with its path and a slash. An empty one is kept by a marker, an empty object.
+- An object and a directory of one name: the object hides the directory, unless it is empty, as some tools leave it.
+- Objects have no owner and mode; changing them does nothing.
+- A rename copies within the store and then deletes. That of a directory takes many requests: a hidden object
+  next to the target marks it as unfinished, so that repeating it completes it. Every step can be repeated.
+- A rename deletes only the versions that it copied (`Objects.delete_unchanged`, which also says what gap remains), and
+  replaces no file of another program that appeared at the target of an interrupted one.
+- Names that are invalid in paths (empty, `.`, `..`, with control characters) are not shown; a directory with such a key
+  never counts as empty.
+- differs: deleting the last file of a directory does not delete the directory. 2.9 writes markers when it lists
+  directories.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import hashlib
+import logging
+import re
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import closing
+from itertools import groupby, islice
+from operator import itemgetter
+from tempfile import SpooledTemporaryFile
+from urllib.parse import quote
+
+import msgspec
+
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    DirectoryNotEmpty,
+    InvalidArgument,
+    NotLeader,
+    UfsFileDoesNotExist,
+)
+from pyalluxio.path import is_temporary
+from pyalluxio.ufs.interface import (
+    DEFAULT_DIRECTORY,
+    DEFAULT_FILE,
+    PAGE_ENTRIES,
+    Confirm,
+    CreateOptions,
+    Entries,
+    MkdirOptions,
+    TreePage,
+    Ufs,
+    UfsReader,
+    UfsStatus,
+    UfsWriter,
+    UnsortedListing,
+    without_scheme,
+)
+from pyalluxio.ufs.key_order import in_key_order
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_marker
+from pyalluxio.ufs.sorted_names import SortedNames
+
+log = logging.getLogger(__name__)
+
+UNSORTED_BYTES_MAX = 4 << 20  # of a listing, in memory
+COPIES_AT_ONCE = 16
+DELETED_AT_ONCE = 1000
+COPIES_MAX = 3  # of an object that other programs replace repeatedly while it is renamed
+_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+
+
+class ObjectUfs(Ufs):
+    """One bucket, or the part below one path, as a tree.
+
+    keeps_parents  a directory that lost its last file gets a marker
+    """
+
+    is_object_store = True
+
+    def __init__(self, root: str, objects: Objects, *, keeps_parents: bool = True) -> None:
+        self.type_name = objects.type_name
+        self.has_current_pages = objects.in_order("") is not None
+        self._objects = objects
+        self._root = key_of(root)
+        self._keeps_parents = keeps_parents
+
+    # --- status ----------------------------------------------------------------------------------------------------
+
+    async def status(self, path: str) -> UfsStatus | None:
+        key = key_of(path)
+        found = await self._file(key, examines=True)
+        if found is None and not await self._has_below(key) and key:
+            return None
+        permissions = await self._objects.permissions()
+        return _directory_status(_name(key), permissions) if found is None else _file_status(found, permissions)
+
+    async def list(self, path: str) -> list[UfsStatus] | None:
+        key = key_of(path)
+        prefix = _below(key)
+        marker = self._objects.marker(key) if key else ""
+        files: dict[str, Stored] = {}
+        directories: set[str] = set()
+        is_there = not key or key == self._root
+        async for page in self._objects.pages(prefix, delimited=True):
+            is_there = is_there or bool(page.objects or page.prefixes)
+            for found in page.objects:
+                name = found.key[len(prefix) :]
+                if found.key not in (marker, prefix) and _is_shown(name, found.key):
+                    files[name] = found
+            for common in page.prefixes:
+                name = common[len(prefix) : -1]
+                if _is_shown(name, common):
+                    directories.add(name)
+        if not is_there:
+            return None
+        for name in directories & files.keys():
+            if files[name].length_bytes:
+                _log_hidden(prefix + name)
+                directories.discard(name)
+            else:
+                del files[name]
+        permissions = await self._objects.permissions()
+        children = [_file_status(found, permissions) for found in files.values()]
+        children += [_directory_status(name, permissions) for name in directories]
+        children.sort(key=lambda child: child.name)
+        return children
+
+    async def children(self, path: str, after: str = "") -> AsyncIterator[Entries]:
+        if self._listing(path, after, is_delimited=True) is None:
+            async for part in self._sorted_children(path, after):
+                yield part
+            return
+        async for page in self.tree(path, recursive=False, after=after):
+            if page.entries:
+                yield page.entries
+
+    async def _sorted_children(self, path: str, after: str) -> AsyncIterator[Entries]:
+        """Yield the children of a directory whose listing may have any order, and may not fit into memory."""
+        key = key_of(path)
+        prefix, marker = _below(key), self._objects.marker(key) if key else ""
+        is_there = not key or key == self._root
+        with SpooledTemporaryFile(UNSORTED_BYTES_MAX, prefix="alluxio-names-") as lines:
+            async for page in self._objects.folder_pages(prefix):
+                is_there = is_there or bool(page.objects or page.prefixes)
+                for found in (*page.objects, *(Stored(common, 0) for common in page.prefixes)):
+                    name = found.key[len(prefix) :].removesuffix("/")
+                    if found.key not in (marker, prefix) and _is_shown(name, found.key):
+                        lines.write(b"%s\t%s\n" % (name.encode(), msgspec.json.encode(found)))
+            if not is_there:
+                raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
+            lines.seek(0)
+            by_name = await asyncio.to_thread(SortedNames, map(bytes.decode, lines))
+        with closing(by_name):
+            statuses = _statuses(by_name, await self._objects.permissions())
+            wanted = (entry for entry in in_key_order(statuses) if entry[0] > after)
+            while part := await asyncio.to_thread(lambda: [*islice(wanted, PAGE_ENTRIES)]):
+                yield part
+
+    def _listing(self, path: str, after: str, *, is_delimited: bool) -> AsyncIterator[Page] | None:
+        if not self.has_current_pages:
+            return None
+        prefix = _below(key_of(path))
+        return self._objects.in_order(prefix, delimited=is_delimited, after=prefix + after if after else "")
+
+    async def tree(self, path: str, *, recursive: bool = True, after: str = "") -> AsyncIterator[TreePage]:
+        """Yield what a directory contains; a whole tree is one listing, with a request for a thousand objects."""
+        listing = self._listing(path, after, is_delimited=not recursive)
+        if listing is None:
+            async for tree_page in super().tree(path, recursive=recursive, after=after):
+                yield tree_page
+            return
+        key = key_of(path)
+        tree = _TreeOfKeys(len(_below(key)), after, await self._objects.permissions())
+        is_there = not key or key == self._root or bool(after)
+        async for page in listing:
+            is_there = is_there or bool(page.objects or page.prefixes)
+            if not is_there:
+                continue  # some services begin with an empty page although more follow
+            try:
+                entries = tree.entries(page)
+            except UnsortedListing as error:
+                self.has_current_pages = False
+                log.warning("%s Its folders are listed one by one from now on.", error)
+                raise
+            yield TreePage(entries)
+        if not is_there:
+            raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
+
+    async def list_recursive(self, path: str) -> AsyncIterator[tuple[str, UfsStatus]]:
+        """Yield (path relative to `path`, status) below a directory, including hidden keys.
+
+        Callers that delete a directory use this to find all of its content: for a hidden key, the first invalid name
+        and the rest are returned as one name with quoted slashes.
+        """
+        key = key_of(path)
+        permissions = await self._objects.permissions()
+        prefix = _below(key)
+        above: list[str] = []  # the directories of the last key, for comparison with the next
+        async for page in self._objects.pages(prefix):
+            for found in page.objects:
+                *parents, name = _presentable(found.key[len(prefix) :].split("/"))
+                common = 0
+                while common < min(len(above), len(parents)) and above[common] == parents[common]:
+                    common += 1
+                for depth in range(common, len(parents)):
+                    yield "/".join(parents[: depth + 1]), _directory_status(parents[depth], permissions)
+                above = parents
+                if name:
+                    yield "/".join([*parents, name]), _file_status(found, permissions, name)
+
+    async def _file(self, key: str, *, examines: bool = False) -> Stored | None:
+        """Return the object of a file; an empty one above others is a directory."""
+        if not key or _CONTROL.search(key):
+            return None
+        found = await (self._objects.examine(key) if examines else self._objects.head(key))
+        if found is not None and not found.length_bytes and await self._has_below(key):
+            return None
+        return found
+
+    async def _needed(self, path: str) -> Stored:
+        key = key_of(path)
+        found = await self._file(key)
+        if found is None:
+            raise await self._no_file(path)
+        return found
+
+    async def _no_file(self, path: str) -> UfsFileDoesNotExist:
+        is_directory = await self._has_below(key_of(path))
+        return UfsFileDoesNotExist(
+            f"Under storage path {path} {'is a directory, not a file' if is_directory else 'does not exist'}."
+        )
+
+    async def _has_below(self, key: str) -> bool:
+        async for page in self._objects.pages(_below(key), page_max=1):
+            if page.objects:
+                return True
+        return False
+
+    # --- content ---------------------------------------------------------------------------------------------------
+
+    async def open_reader(self, path: str, offset: int = 0, length: int | None = None) -> UfsReader:
+        key = key_of(path)
+        reader = await self._objects.open_reader(key, offset, length) if key else None
+        if reader is None:
+            raise await self._no_file(path)
+        return reader
+
+    async def create(self, path: str, options: CreateOptions = DEFAULT_FILE) -> UfsWriter:
+        key = _writable(path)
+        if not options.create_parents:
+            await self._check_parent(key, path)
+        return await self._objects.create(key, options.length_bytes)
+
+    async def delete_file(self, path: str) -> bool:
+        key = key_of(path)
+        found = await self._file(key)
+        if found is None:
+            if key and not await self._has_below(key):
+                return False
+            raise InvalidArgument(f"Cannot delete {path} as a file: it is a directory.")
+        await self._objects.delete([key])
+        await self._keep_parent(key)
+        return True
+
+    async def _keep_parent(self, key: str) -> None:
+        """Keep the directory of a deleted object, if it was the last one there."""
+        parent = key.rpartition("/")[0]
+        is_ours = parent == self._root or parent.startswith(_below(self._root))
+        if not parent or not is_ours or not self._keeps_parents or is_temporary(f"/{key}"):
+            return
+        if not await self._has_below(parent):
+            await self._objects.put(self._objects.marker(parent), b"")
+
+    async def rename_file(self, source: str, target: str) -> None:
+        found = await self._needed(source)
+        key = _writable(target)
+        if key == found.key:
+            return
+        there = await self._objects.head(key)
+        if (there is None or not there.length_bytes) and await self._has_below(key):
+            raise AlreadyExists(f"Cannot rename {source} to {target}: the target is a directory.")
+        if there is None or not _is_same(found, there):
+            await self._objects.copy(found, key)
+        if is_temporary(f"/{found.key}"):  # no other program writes these
+            await self._objects.delete([found.key])
+        else:
+            await self._delete_copied([found], found.key, key, None)
+        await self._keep_parent(found.key)
+
+    # --- directories -----------------------------------------------------------------------------------------------
+
+    async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
+        key = _writable(path) if key_of(path) else ""
+        if not key or await self._is_directory(key, path):
+            return False
+        missing = [key]
+        if options.create_parents:
+            parent = key.rpartition("/")[0]
+            while parent and not await self._is_directory(parent, path):
+                missing.append(parent)
+                parent = parent.rpartition("/")[0]
+        else:
+            await self._check_parent(key, path)
+        for directory in reversed(missing):
+            await self._objects.put(self._objects.marker(directory), b"")
+        return True
+
+    async def _is_directory(self, key: str, wanted: str) -> bool:
+        """Return whether a key is a directory. Raises AlreadyExists: it is a file."""
+        if await self._file(key) is not None:
+            raise AlreadyExists(f"Cannot make directory {wanted}: {key} is a file.")
+        return await self._has_below(key)
+
+    async def _check_parent(self, key: str, path: str) -> None:
+        parent = key.rpartition("/")[0]
+        if parent in ("", self._root):
+            return
+        if await self._file(parent) is not None:
+            raise AlreadyExists(f"Cannot make {path}: {parent} is a file.")
+        if not await self._has_below(parent):
+            raise UfsFileDoesNotExist(f"Under storage path {parent} does not exist.")
+
+    async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
+        key = key_of(path)
+        if key and await self._file(key) is not None:
+            raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.")
+        is_there = False
+        own = {key, f"{key}/", self._objects.marker(key)} if key else set()
+        async for page in self._objects.pages(_below(key)):
+            keys = [found.key for found in page.objects]
+            is_there = is_there or bool(keys)
+            if not recursive and not own.issuperset(keys):
+                raise DirectoryNotEmpty(f"Cannot delete {path}: the directory is not empty in the under storage.")
+            if keys:
+                await _ask(confirm)
+                await self._objects.delete(keys)
+        if is_there and key:
+            await self._objects.delete([key])  # an empty object of that name
+            await self._keep_parent(key)
+        return is_there
+
+    async def is_rename_under_way(self, source: str, target: str) -> bool:
+        return await self._objects.head(_sign_of_rename(key_of(source), _writable(target))) is not None
+
+    async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:
+        """Move a directory with its content; continues an interrupted move of the same directory.
+
+        First everything is copied. Then exactly these versions are deleted, since other programs may write to the old
+        directory meanwhile, and finally the mark of the unfinished rename. If it fails before the first deletion, the
+        copies are removed again. The list of old objects is kept in memory, about 300 MB for a million.
+
+        Raises:   AlreadyExists: the target exists, or another program wrote to that of an interrupted rename.
+        """
+        old, new = key_of(source), _writable(target)
+        if new == old or new.startswith(_below(old)):
+            raise InvalidArgument(
+                f"Cannot rename {source} to {target}: the target is the directory itself or inside it."
+            )
+        sign = _sign_of_rename(old, new)
+        goes_on = await self._objects.head(sign) is not None
+        if not goes_on:
+            if await self._file(old) is not None or not await self._has_below(old):
+                raise UfsFileDoesNotExist(f"Under storage path {source} is not a directory.")
+            if await self._objects.head(new) is not None or await self._has_below(new):
+                raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
+            await self._objects.put(sign, old.encode(), only_new=True)
+        copied: list[Stored] = []
+        try:
+            async for page in self._objects.pages(_below(old)):
+                await _ask(confirm)
+                copied += page.objects
+                await self._copy_all(old, new, page.objects, goes_on)
+        except NotLeader:
+            raise  # the next leader continues
+        except AlluxioError:
+            if not goes_on:
+                await self._remove_copies(old, new, copied, confirm)
+                await self._objects.delete([sign])
+            raise
+        # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
+        copied.sort(key=lambda found: found.key, reverse=True)
+        await self._delete_copied(copied, old, new, confirm)
+        await self._objects.delete([old])  # an empty object of that name
+        await self._keep_parent(old)
+        await self._objects.delete([sign])
+
+    async def _delete_copied(self, copied: Sequence[Stored], old: str, new: str, confirm: Confirm | None) -> None:
+        """Delete the objects that were copied from `old` to `new`; copy those again that were replaced meanwhile."""
+        for copies in range(1, COPIES_MAX + 1):
+            changed: list[Stored] = []
+            for begin in range(0, len(copied), DELETED_AT_ONCE):
+                await _ask(confirm)
+                changed += await self._objects.delete_unchanged(copied[begin : begin + DELETED_AT_ONCE])
+            if not changed:
+                return
+            if copies < COPIES_MAX:
+                await self._copy_all(old, new, changed, goes_on=False)
+                copied = changed
+        for found in changed:
+            log.warning(
+                "%s stays in the under storage, although it was renamed to %s: another program keeps replacing "
+                "it. Its newest version is at the old name only.",
+                found.key,
+                new + found.key[len(old) :],
+            )
+
+    async def _remove_copies(self, old: str, new: str, copied: Sequence[Stored], confirm: Confirm | None) -> None:
+        """Delete the copies of a failed rename, but no objects that another program has written there."""
+
+        async def own(found: Stored) -> str:
+            target = new + found.key[len(old) :]
+            if is_marker(found):
+                return target
+            there = await self._objects.head(target)
+            is_ours = there is not None and (_is_same(found, there) or await self._objects.is_copy(found, there))
+            return target if is_ours else ""
+
+        targets = await in_parallel([functools.partial(own, found) for found in copied], COPIES_AT_ONCE)
+        await self._delete_all([target for target in targets if target], confirm)
+
+    async def _delete_all(self, keys: Sequence[str], confirm: Confirm | None) -> None:
+        for begin in range(0, len(keys), DELETED_AT_ONCE):
+            await _ask(confirm)
+            await self._objects.delete(keys[begin : begin + DELETED_AT_ONCE])
+
+    async def _copy_all(self, old: str, new: str, objects: Sequence[Stored], goes_on: bool) -> None:
+        async def copy(found: Stored) -> None:
+            target = new + found.key[len(old) :]
+            there = await self._objects.head(target) if goes_on else None
+            if there is not None and not _is_same(found, there) and not await self._objects.is_copy(found, there):
+                raise AlreadyExists(
+                    f"Cannot continue to rename {old} to {new}: another program has written {target} since this was "
+                    "interrupted. Move that object elsewhere, and rename again."
+                )
+            if there is None or not _is_same(found, there):
+                await self._objects.copy(found, target)
+
+        # Services that store objects in a file system create no marker for a folder that already has content.
+        for found in objects:
+            if found.key.endswith("/") and not found.length_bytes:
+                await self._objects.put(new + found.key[len(old) :], b"")
+        files = [found for found in objects if found.length_bytes or not found.key.endswith("/")]
+        await in_parallel([functools.partial(copy, found) for found in files], COPIES_AT_ONCE)
+
+    # --- attributes without objects --------------------------------------------------------------------------------
+
+    async def set_owner(self, path: str, owner: str, group: str) -> None:
+        await self._check_there(path)
+
+    async def set_mode(self, path: str, mode: int) -> None:
+        await self._check_there(path)
+
+    async def _check_there(self, path: str) -> None:
+        if await self.status(path) is None:
+            raise UfsFileDoesNotExist(f"Under storage path {path} does not exist.")
+
+    async def space(self) -> tuple[int, int]:
+        return -1, -1
+
+    async def close(self) -> None:
+        await self._objects.close()
+
+
+class _TreeOfKeys:
+    """Makes directories and files of the keys in a listing.
+
+    prefix_length  of the listed directory
+    after          the position behind which the listing begins
+    """
+
+    def __init__(self, prefix_length: int, after: str, permissions: Permissions) -> None:
+        self._prefix_length = prefix_length
+        self._permissions = permissions
+        self._last = after
+        self._above = after[: after.rfind("/") + 1]
+        self._files: list[str] = []  # that may hide a directory; each begins with the one before
+        self._hidden = "/"  # a directory that is not shown
+
+    def entries(self, page: Page) -> Entries:
+        """Return the positions and statuses of a page's objects and of the directories that begin in it.
+
+        Raises:   UnsortedListing.
+        """
+        found: Entries = []
+        objects: Sequence[Stored] = page.objects
+        if page.prefixes:
+            both = {common: Stored(common, 0) for common in page.prefixes} | {each.key: each for each in page.objects}
+            objects = sorted(both.values(), key=lambda each: each.key)
+        permissions, start = self._permissions, self._prefix_length
+        owner, group, mode = permissions.owner, permissions.group, permissions.mode
+        for each in objects:
+            at = each.key[start:]
+            if at <= self._last:
+                if at == self._last or not at:
+                    continue  # the marker of the listed directory, or a repeated prefix
+                raise UnsortedListing(
+                    f"The under storage lists {each.key!r} after {self._last!r}, not in the order of keys."
+                )
+            self._last = at
+            if at.startswith(self._hidden):
+                continue
+            end = at.rfind("/") + 1
+            if at[:end] != self._above and not self._enter(at[:end], found):
+                continue
+            name = at[end:]
+            if not name:
+                continue
+            if not _is_shown(name, each.key):
+                continue
+            status = UfsStatus(
+                name, False, each.length_bytes, owner, group, mode, each.last_modified_ms, each.content_hash
+            )
+            found.append((at, msgspec.structs.replace(status, is_hash_opaque=True) if each.is_hash_opaque else status))
+            if each.length_bytes:
+                files = self._files
+                while files and not at.startswith(files[-1]):
+                    files.pop()
+                files.append(at)
+        return found
+
+    def _enter(self, directory: str, found: Entries) -> bool:
+        """Add the directories down to this one that are new; return whether it is shown."""
+        end = 0
+        while end := directory.find("/", end) + 1:
+            at = directory[:end]
+            if self._above.startswith(at):
+                continue
+            name = _name(at[:-1])
+            is_shown = _is_shown(name, at)
+            if at[:-1] in self._files:
+                _log_hidden(at[:-1])
+                is_shown = False
+            if not is_shown:
+                self._hidden = at
+                self._above = at[: at.rfind("/", 0, -1) + 1]
+                return False
+            found.append((at, _directory_status(name, self._permissions)))
+        self._above = directory
+        return True
+
+
+async def _ask(confirm: Confirm | None) -> None:
+    if confirm is not None:
+        await confirm()
+
+
+def key_of(path: str) -> str:
+    """Return the key of `scheme://bucket/key` or `/key`, without slashes at its ends; empty for the bucket itself."""
+    plain = without_scheme(path)
+    if not plain.startswith("/"):
+        raise InvalidArgument(f"The under storage path {path!r} is not absolute; write s3://bucket/folder.")
+    return plain.strip("/")
+
+
+def _writable(path: str) -> str:
+    """Return the key to write for a path. Raises InvalidArgument: it could not be found again."""
+    key = key_of(path)
+    if not key or _CONTROL.search(key) or not all(_is_name(name) for name in key.split("/")):
+        raise InvalidArgument(
+            f"{path!r} cannot be stored as an object: a name in it is empty, `.` or `..`, or has a control character."
+        )
+    return key
+
+
+def _below(key: str) -> str:
+    return f"{key}/" if key else ""
+
+
+def _name(key: str) -> str:
+    return key.rpartition("/")[2]
+
+
+def _is_name(name: str) -> bool:
+    return name not in ("", ".", "..") and _CONTROL.search(name) is None
+
+
+def _is_shown(name: str, key: str) -> bool:
+    if _is_name(name):
+        return True
+    _log_invalid(key)
+    return False
+
+
+@functools.lru_cache(maxsize=1024)
+def _log_invalid(key: str) -> None:
+    """Log a key that is not shown; once, however often its directory is listed."""
+    log.warning(
+        "The object %r is not shown: names in paths must not be empty, `.` or `..`, or have such characters.", key
+    )
+
+
+@functools.lru_cache(maxsize=1024)
+def _log_hidden(key: str) -> None:
+    log.warning("The objects below %s/ are not shown: the object %s exists, too, and is shown as a file.", key, key)
+
+
+def _presentable(names: list[str]) -> list[str]:
+    for position, name in enumerate(names[:-1]):
+        if not _is_name(name):
+            return [*names[:position], quote("/".join(names[position:]), safe=" ")]
+    return names
+
+
+def _is_same(one: Stored, other: Stored | None) -> bool:
+    """Return whether two objects certainly have the same content."""
+    return (
+        other is not None
+        and one.content_hash is not None
+        and (one.length_bytes, one.content_hash) == (other.length_bytes, other.content_hash)
+    )
+
+
+def _sign_of_rename(old: str, new: str) -> str:
+    """Return the key of the object next to `new` that marks it as an unfinished copy of `old`."""
+    mark = hashlib.sha256(f"{old}\0{new}".encode()).hexdigest()[:16].upper()
+    return f"{_below(new.rpartition('/')[0])}.alluxio_rename.alluxio.0x{mark}.tmp"
+
+
+def _statuses(lines: Iterable[str], permissions: Permissions) -> Iterator[tuple[str, bool, UfsStatus]]:
+    """Yield one child for each name of sorted lines; a directory hides an empty object, and any other hides it."""
+    for name, same in groupby((line.partition("\t") for line in lines), itemgetter(0)):
+        objects = [msgspec.json.decode(text, type=Stored) for _, _, text in same]
+        file = next((found for found in objects if not found.key.endswith("/")), None)
+        has_directory = any(found.key.endswith("/") for found in objects)
+        if file is None or (has_directory and not file.length_bytes):
+            yield name, True, _directory_status(name, permissions)
+            continue
+        if has_directory:
+            _log_hidden(file.key)
+        yield name, False, _file_status(file, permissions)
+
+
+def _file_status(found: Stored, permissions: Permissions, name: str | None = None) -> UfsStatus:
+    return UfsStatus(
+        name=_name(found.key) if name is None else name,
+        is_directory=False,
+        length_bytes=found.length_bytes,
+        owner=permissions.owner,
+        group=permissions.group,
+        mode=permissions.mode,
+        last_modified_ms=found.last_modified_ms,
+        content_hash=found.content_hash,
+        is_hash_opaque=found.is_hash_opaque,
+    )
+
+
+def _directory_status(name: str, permissions: Permissions) -> UfsStatus:
+    return UfsStatus(
+        name=name, is_directory=True, owner=permissions.owner, group=permissions.group, mode=permissions.mode
+    )

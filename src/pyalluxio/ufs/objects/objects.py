@@ -1,0 +1,168 @@
+"""The interface of a bucket: keys and bytes.
+
+`object_store.py` builds an under storage on it. A key does not begin with a slash; keys that look like paths have no
+special meaning here.
+"""
+
+from __future__ import annotations
+
+import functools
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Sequence
+
+from msgspec import Struct
+
+from pyalluxio.ufs.interface import UfsReader, UfsWriter
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+
+DELETES_AT_ONCE = 16
+COMPARED_BYTES = 1 << 20
+
+
+class Stored(Struct, frozen=True, gc=False):
+    """The metadata of one object."""
+
+    key: str
+    length_bytes: int
+    last_modified_ms: int | None = None
+    content_hash: str | None = None
+    is_hash_opaque: bool = False  # as in `UfsStatus`; set by listings and `Objects.examine`
+
+
+class Page(Struct, frozen=True):
+    """A part of a listing: objects, and the common prefixes of others up to and including the next slash."""
+
+    objects: Sequence[Stored]
+    prefixes: Sequence[str] = ()
+
+
+class Permissions(Struct, frozen=True):
+    """Owner and mode that all objects of a bucket share, since they have none of their own."""
+
+    owner: str
+    group: str
+    mode: int
+
+
+class Objects(ABC):
+    """One bucket. Every call may raise the errors of `object_errors.translated`."""
+
+    type_name: str
+
+    @abstractmethod
+    def marker(self, directory: str) -> str:
+        """Return the key of the empty object that marks a directory; `directory` has no slash at its end."""
+
+    @abstractmethod
+    async def head(self, key: str) -> Stored | None:
+        """Return an object's metadata, None if there is none."""
+
+    async def examine(self, key: str) -> Stored | None:
+        """Return what `head` does, with `is_hash_opaque`; also one request, but it may take more processor time."""
+        return await self.head(key)
+
+    @abstractmethod
+    def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        """Yield every object whose key begins with `prefix`, in order of keys.
+
+        delimited  keys with a slash after the prefix are not listed, only their common prefixes up to that slash
+        page_max   objects in a page; the next one is requested only after the last one is used
+        """
+
+    def folder_pages(self, prefix: str) -> AsyncIterator[Page]:
+        """Yield a delimited listing in pages of bounded size. An object whose key ends with a slash is a directory."""
+        return self.pages(prefix, delimited=True)
+
+    def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page] | None:
+        """Return the pages of a listing from behind the key `after`; None if this service does not sort its keys.
+
+        A page is requested only after the last one is used. With `delimited` the prefix of `after` itself may come
+        again.
+        """
+        return None
+
+    @abstractmethod
+    async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
+        """Read an object from `offset`, None if there is none; at most `length` bytes will be read."""
+
+    @abstractmethod
+    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
+        """Store an object; return its content hash. Raises AlreadyExists: `only_new`, and there is one."""
+
+    @abstractmethod
+    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+        """Begin an object, which appears when the writer closes. Holds a bounded part of it in memory.
+
+        length_bytes  None: not known yet
+        """
+
+    @abstractmethod
+    async def copy(self, source: Stored, target: str) -> None:
+        """Copy an object within the store, replacing one with the target's key."""
+
+    @abstractmethod
+    async def delete(self, keys: Sequence[str]) -> None:
+        """Delete up to a thousand objects; missing ones are ignored."""
+
+    async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
+        """Delete up to a thousand objects that are still these versions; return the current versions of the rest.
+
+        Amazon S3 and Azure delete on the condition that an object is the given version. Other services do not support
+        this condition: objects are compared right before they are deleted, and a version that another program stores
+        between these two requests is lost. This takes some milliseconds, or up to a second if S3 deletes a hundred at
+        once.
+        """
+        steps = [functools.partial(self._delete_same, found) for found in objects if not is_marker(found)]
+        changed = await in_parallel(steps, DELETES_AT_ONCE)
+        markers = [found.key for found in objects if is_marker(found)]
+        if markers:
+            await self.delete(markers)  # after their content, which some services require
+        return [found for found in changed if found is not None]
+
+    async def _delete_same(self, known: Stored) -> Stored | None:
+        """Delete an object if it is the known version, else return the current one."""
+        found = await self.head(known.key)
+        if found is None:
+            return None
+        if not is_unchanged(known, found):
+            return found
+        await self.delete([known.key])
+        return None
+
+    async def is_copy(self, source: Stored, target: Stored) -> bool:
+        """Return whether `target` has the content of `source`, or is a copy that was begun and not completed.
+
+        Cost:    reads both up to the first difference: with encryption or parts, equal bytes may have different hashes.
+        """
+        if source.length_bytes != target.length_bytes:
+            return False
+        readers = [await self.open_reader(found.key, 0, None) for found in (source, target)]
+        try:
+            while True:
+                pieces = [b"" if reader is None else await reader.read(COMPARED_BYTES) for reader in readers]
+                if pieces[0] != pieces[1] or None in readers:
+                    return False
+                if not pieces[0]:
+                    return True
+        finally:
+            for reader in readers:
+                if reader is not None:
+                    await reader.close()
+
+    @abstractmethod
+    async def permissions(self) -> Permissions:
+        """Return the permissions of all objects; only requested once."""
+
+    @abstractmethod
+    async def close(self) -> None:
+        """Release connections and threads."""
+
+
+def is_marker(found: Stored) -> bool:
+    """Return whether an object only keeps a directory."""
+    return found.key.endswith("/") and not found.length_bytes
+
+
+def is_unchanged(known: Stored, found: Stored) -> bool:
+    """Return whether an object is still the version that was known."""
+    return (known.length_bytes, known.content_hash) == (found.length_bytes, found.content_hash)

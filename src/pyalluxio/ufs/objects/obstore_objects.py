@@ -1,0 +1,380 @@
+"""Objects by obstore, which transfers data outside the interpreter's lock: all of GCS and Azure, most of S3.
+
+Its keys are paths: it cannot name one that ends with a slash, lists `folder/` as `folder`, and fails to list if there
+is a key such as `a//b`. So the marker of a directory is a hidden object in it; `s3.py` writes those of Alluxio 2.9.
+Storing an empty object, or deleting one, whose key ends with a slash refers to the directory's marker, whatever its key
+is. `unusual_keys.py` has requests for keys that are not paths, and for listings with all keys.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from typing import Any, TypeVar
+
+import msgspec
+import obstore
+
+from pyalluxio.errors import AlluxioError, AlreadyExists, ConfigurationError, InvalidArgument, UfsFileDoesNotExist
+from pyalluxio.ufs.interface import UfsReader, UfsWriter
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.object_errors import Place, translated
+from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
+from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+
+log = logging.getLogger(__name__)
+
+PART_BYTES = 16 << 20
+PARTS_AT_ONCE = 2
+UPLOADED_BYTES = PARTS_AT_ONCE * PART_BYTES  # sent by one file at a time
+SMALL_BYTES = 1 << 20  # sent in time over any connection
+READ_BYTES = 1 << 20
+LOOKS_AT_ONCE = 16
+PAGE_KEYS = 1000
+MARKER = ".directory.alluxio.0x0000000000000000.tmp"
+
+_T = TypeVar("_T")
+
+
+class ObstoreObjects(Objects):
+    """One bucket or container.
+
+    open_for_uploads  returns a store with a timeout for uploads of `UPLOADED_BYTES`; None: `open_store` is used
+    """
+
+    def __init__(
+        self,
+        type_name: str,
+        place: Place,
+        open_store: Callable[[], Any],
+        permissions: Permissions,
+        open_for_uploads: Callable[[], Any] | None = None,
+    ) -> None:
+        self.type_name = type_name
+        self._place = place
+        self._open_store = open_store
+        self._permissions = permissions
+        self._opening: asyncio.Future[Any] | None = None
+        self._open_for_uploads = open_for_uploads
+        self._opening_for_uploads: asyncio.Future[Any] | None = None
+        self._unusual_keys: UnusualKeys | None = None
+
+    async def _store(self) -> Any:
+        """Return obstore's store, opened at first use: that reads certificates, and may request credentials."""
+        if self._opening is None:
+            self._opening = asyncio.ensure_future(asyncio.to_thread(self._open_store))
+        try:
+            return await asyncio.shield(self._opening)
+        except Exception as error:
+            self._opening = None
+            raise translated(error, self._place, self._place.bucket) from None
+
+    async def _store_for(self, length_bytes: int) -> Any:
+        """Return the store for an upload: a dead connection for a small one ends sooner."""
+        if self._open_for_uploads is None or length_bytes <= SMALL_BYTES:
+            return await self._store()
+        if self._opening_for_uploads is None:
+            self._opening_for_uploads = asyncio.ensure_future(asyncio.to_thread(self._open_for_uploads))
+        try:
+            return await asyncio.shield(self._opening_for_uploads)
+        except Exception as error:
+            self._opening_for_uploads = None
+            raise translated(error, self._place, self._place.bucket) from None
+
+    def marker(self, directory: str) -> str:
+        return f"{directory}/{MARKER}"
+
+    async def head(self, key: str) -> Stored | None:
+        if self._unusual_keys is not None and not is_path(key):
+            return await self._unusual_keys.head(key)
+        try:
+            return stored(await self._call(obstore.head_async(await self._store(), key), key))
+        except UfsFileDoesNotExist:
+            return None
+
+    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        is_whole = not delimited and page_max > 1  # for a rename or a deletion, which needs all keys
+        if not is_whole or self._unusual_keys is None:
+            try:
+                async for page in self._paths(prefix, delimited=delimited, page_max=page_max):
+                    yield page
+                return
+            except InvalidArgument:
+                if self._unusual_keys is None:
+                    raise
+        after, is_first = "", True
+        while after or is_first:
+            try:
+                page, after = await self._unusual_keys.page(prefix, delimited=delimited, page_max=page_max, after=after)
+            except AlluxioError as error:
+                if not is_first:
+                    raise
+                log.debug("%s is listed by obstore: %s", prefix, error)
+                break
+            is_first = False
+            yield page
+        if is_first:
+            try:
+                async for page in self._paths(prefix, delimited=delimited, page_max=page_max):
+                    yield page
+            except InvalidArgument:
+                raise InvalidArgument(
+                    f"{self._place.bucket}/{prefix} cannot be listed: an object in it has an empty name, `.` or `..` "
+                    f"in its key, and these credentials cannot list such keys. Set {self._place.keys}, or rename that "
+                    "object with another program."
+                ) from None
+
+    async def folder_pages(self, prefix: str) -> AsyncIterator[Page]:
+        """List page by page if the credentials allow that: obstore returns a whole folder at once."""
+        after, is_empty = "", True
+        while self._unusual_keys is not None:
+            try:
+                page, after = await self._unusual_keys.page(prefix, delimited=True, page_max=PAGE_KEYS, after=after)
+            except AlluxioError as error:
+                if after:
+                    raise
+                log.info("%s is listed as a whole, in memory: %s", prefix, error)
+                break
+            is_empty = is_empty and not page.objects and not page.prefixes
+            yield page
+            if not after:
+                break
+        if is_empty:  # it may still have a marker
+            async for page in self.pages(prefix, delimited=True):
+                yield page
+
+    async def _paths(self, prefix: str, *, delimited: bool, page_max: int) -> AsyncIterator[Page]:
+        """Yield the objects that obstore lists. Raises InvalidArgument: a key is not a path."""
+        directory = prefix.rstrip("/")
+        if delimited:
+            listing = obstore.list_with_delimiter_async(await self._store(), directory or None)
+            listed = await self._call(listing, prefix)
+            objects = await self._with_slashes(listed["objects"], directory)
+            below = [found.key for found in objects if found.key.endswith("/") and found.key != prefix]
+            files = [found for found in objects if found.key not in below]
+            yield Page(files, sorted({*below, *(f"{path}/" for path in listed["common_prefixes"])}))
+            return
+        stream = obstore.list(await self._store(), directory or None, chunk_size=page_max)
+        while True:
+            try:
+                found = await self._call(anext(stream), prefix)
+            except StopAsyncIteration:
+                return
+            if page_max == 1:  # only to check whether there is any object
+                yield Page([stored(meta) for meta in found])
+            else:
+                yield Page(await self._with_slashes(found, directory))
+
+    async def _with_slashes(self, listed: Sequence[Any], directory: str) -> list[Stored]:
+        """Return the objects listed below a directory; markers of directories have a slash at their end.
+
+        An empty object may be a file, a marker, or both: obstore lists `a` and `a/` with the same name. Only a file can
+        be requested.
+        """
+        objects = [stored(meta) for meta in listed]
+        full = {found.key for found in objects if found.length_bytes}
+        unclear = {found.key for found in objects} - full - {directory}
+        steps = [functools.partial(self.head, key) for key in sorted(unclear)]
+        files = {found.key for found in await in_parallel(steps, LOOKS_AT_ONCE) if found is not None}
+        named = []
+        for found in objects:
+            if found.key != directory and (found.length_bytes or found.key in files):
+                files.discard(found.key)
+                named.append(found)
+            else:
+                named.append(msgspec.structs.replace(found, key=f"{found.key}/"))
+        return named
+
+    async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
+        wanted: Any = {"offset": offset} if length is None else (offset, offset + max(length, 1))
+        options: Any = None if not offset and length is None else {"range": wanted}
+        store = await self._store()
+        try:
+            result = await obstore.get_async(store, key, options=options)
+        except FileNotFoundError as error:
+            problem = await self._explained(error, key)
+            if isinstance(problem, UfsFileDoesNotExist):
+                return None
+            raise problem from None
+        except Exception as error:
+            problem = await self._explained(error, key)
+            found = None if isinstance(problem, ConfigurationError) else await self.head(key)
+            if found is not None and offset >= found.length_bytes:  # services reject empty ranges
+                return _Reader(self, found, None)
+            raise problem from None
+        if self._is_directory(result.attributes):
+            return None
+        return _Reader(self, stored(result.meta), result.stream(READ_BYTES))
+
+    def _is_directory(self, attributes: Mapping[str, str]) -> bool:
+        """Return whether an object with these attributes marks a directory, although its key has no slash."""
+        return False
+
+    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
+        if key.endswith("/"):
+            if self._unusual_keys is not None and not is_path(key[:-1]):
+                await self._unusual_keys.put_empty(key)
+                return None
+            key = self.marker(key[:-1])
+        mode: Any = "create" if only_new else "overwrite"
+        store = await self._store_for(len(data))
+        putting = obstore.put_async(store, key, data, mode=mode, use_multipart=False)
+        result = await self._call(putting, key)
+        return _hash(result["e_tag"])
+
+    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+        return _Writer(self, key)
+
+    async def copy(self, source: Stored, target: str) -> None:
+        if self._unusual_keys is not None and not is_path(source.key):
+            await self._unusual_keys.copy(source, target)
+        else:
+            await self._call(obstore.copy_async(await self._store(), source.key, target), source.key)
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        for key in keys:
+            if key.endswith("/") and is_path(key[:-1]):
+                await self._delete_marker(key[:-1])
+            elif self._unusual_keys is not None and not is_path(key):
+                await self._unusual_keys.delete(key)
+            else:
+                await self._delete(key)
+
+    async def _delete(self, key: str) -> None:
+        with contextlib.suppress(UfsFileDoesNotExist):
+            await self._call(obstore.delete_async(await self._store(), key), key)
+
+    async def _delete_marker(self, directory: str) -> None:
+        """Delete all markers of an empty directory; services have others besides the hidden object."""
+        await self._delete(self.marker(directory))
+
+    async def permissions(self) -> Permissions:
+        return self._permissions
+
+    async def close(self) -> None:
+        """Do nothing: the connections end with the store."""
+
+    async def _call(self, running: Awaitable[_T], key: str) -> _T:
+        try:
+            return await running
+        except StopAsyncIteration:
+            raise
+        except Exception as error:
+            raise await self._explained(error, key) from None  # the cause may contain secrets
+
+    async def _explained(self, error: Exception, key: str) -> Exception:
+        return translated(error, self._place, f"{self._place.bucket}/{key}")
+
+
+class _Reader(UfsReader):
+    """A stream of pieces, split as requested.
+
+    All of them come from one request, so they belong to the same version.
+    """
+
+    def __init__(self, objects: ObstoreObjects, found: Stored, stream: Any) -> None:
+        self.file_bytes = found.length_bytes
+        self.content_hash = found.content_hash
+        # For those, 2.9 uses a checksum (Google Cloud), or length and modification time (Azure).
+        self.is_own_hash = objects.type_name != "s3"
+        self._objects = objects
+        self._key = found.key
+        self._stream = stream
+        self._rest = memoryview(b"")
+
+    async def read(self, length: int) -> bytes:
+        pieces = []
+        while length > 0 and (piece := await self.read_some(length)):
+            pieces.append(piece)
+            length -= len(piece)
+        return b"".join(pieces)
+
+    async def read_some(self, length_max: int) -> memoryview:
+        if not self._rest and self._stream is not None:
+            try:
+                self._rest = memoryview(await self._objects._call(anext(self._stream), self._key))
+            except StopAsyncIteration:
+                self._stream = None
+        piece, self._rest = self._rest[:length_max], self._rest[length_max:]
+        return piece
+
+    async def close(self) -> None:
+        self._stream = None
+        self._rest = memoryview(b"")
+
+
+class _Writer(UfsWriter):
+    """A file that is uploaded in parts; an aborted upload is never visible, and later deleted by the store.
+
+    obstore does not report when a part has been sent, but with `max_concurrency=1` a write waits for all earlier parts.
+    So it gets `PARTS_AT_ONCE` parts in one write, and an empty write tells when their memory is free again.
+    """
+
+    def __init__(self, objects: ObstoreObjects, key: str) -> None:
+        self._objects = objects
+        self._key = key
+        self._file: Any = None
+        self._buffer = UploadBuffer()
+        self._sending: asyncio.Task[None] | None = None
+
+    async def write(self, data: bytes | memoryview) -> None:
+        view = memoryview(data)
+        while view:
+            taken = view[: UPLOADED_BYTES - self._buffer.length]
+            await self._buffer.write(taken)
+            view = view[len(taken) :]
+            if self._buffer.length == UPLOADED_BYTES:
+                await self._begin_sending(is_last=False)
+
+    async def _begin_sending(self, *, is_last: bool) -> asyncio.Task[None]:
+        if self._sending is not None:
+            await self._sending
+        if self._file is None:
+            store = await self._objects._store_for(PART_BYTES)
+            self._file = obstore.open_writer_async(store, self._key, buffer_size=PART_BYTES, max_concurrency=1)
+        parts, self._buffer = self._buffer, UploadBuffer()
+        self._sending = asyncio.create_task(self._send(self._file, parts, is_last=is_last))
+        return self._sending
+
+    async def _send(self, file: Any, parts: UploadBuffer, *, is_last: bool) -> None:
+        async with parts.loaded() as data:
+            await self._objects._call(file.write(data), self._key)
+            await self._objects._call(file.close() if is_last else file.write(b""), self._key)
+
+    async def close(self, *, only_new: bool = False) -> str | None:
+        # Not a condition of the request: if that is repeated after a lost reply, it would find its own object.
+        if only_new and await self._objects.head(self._key) is not None:
+            await self.abort()
+            raise AlreadyExists(f"{self._key} exists in the under storage.")
+        if self._file is None and self._buffer.length < PART_BYTES:
+            async with self._buffer.loaded() as data:
+                return await self._objects.put(self._key, data)
+        await (await self._begin_sending(is_last=True))
+        self._file = self._sending = None
+        found = await self._objects.head(self._key)
+        return None if found is None else found.content_hash
+
+    async def abort(self) -> None:
+        sending, self._sending, self._file = self._sending, None, None
+        self._buffer.discard()
+        if sending is not None:
+            sending.cancel()
+            await asyncio.gather(sending, return_exceptions=True)
+
+
+def stored(meta: Any) -> Stored:
+    return Stored(
+        key=meta["path"],
+        length_bytes=meta["size"],
+        last_modified_ms=int(meta["last_modified"].timestamp() * 1000),
+        content_hash=_hash(meta["e_tag"]),
+    )
+
+
+def _hash(etag: str | None) -> str | None:
+    """Return an entity tag without quotes, like 2.9."""
+    return None if etag is None else etag.strip('"')

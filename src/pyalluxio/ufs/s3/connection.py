@@ -1,0 +1,227 @@
+"""Connections to a bucket with both libraries, using the same address, region and credentials.
+
+botocore finds these in the environment and in `~/.aws`, and passes them to obstore. By itself, obstore would interpret
+the same variables differently, and send requests to another bucket.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import functools
+import hashlib
+import json
+import logging
+import threading
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from pyalluxio.ufs.objects.obstore_client import CONNECT_TIMEOUT_S, client_options
+from pyalluxio.ufs.s3 import listing as s3_listing
+from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
+
+# obstore requests new credentials when the old ones are valid for at most this time.
+_RENEWED_BEFORE = timedelta(minutes=5)
+# botocore renews its own ten minutes before they expire, so the ones it returns are valid for at least as long.
+_CREDENTIALS_FOR = timedelta(minutes=5)
+EXPRESS = "--x-s3"  # the suffix of Amazon's directory buckets
+_one_at_a_time = threading.Lock()  # a session is not thread-safe, but its clients are
+
+
+@dataclass(frozen=True, slots=True)
+class Connection:
+    """The clients of both libraries.
+
+    store    obstore's
+    client   botocore's
+    patient  botocore's for requests with a reply after the data is copied, which may take minutes
+    """
+
+    store: Any
+    client: Any
+    patient: Any
+
+
+def located(settings: S3Settings) -> S3Settings:
+    """Return the settings with the address of the service, which may be in the environment or `~/.aws/config`."""
+    if settings.endpoint is not None and settings.is_path_style is not None:
+        return settings
+    address = _client(settings, settings.region or REGION).meta.endpoint_url
+    style = is_path_style(address) if settings.is_path_style is None else settings.is_path_style
+    return replace(settings, is_path_style=style, place=msgspec.structs.replace(settings.place, address=address))
+
+
+def connect(settings: S3Settings) -> Connection:
+    """Connect to a bucket; blocks, since it requests the region, and perhaps credentials.
+
+    settings  the result of `located`
+    """
+    credentials = _credentials(settings)
+    client = _client(settings, settings.region or REGION)
+    region = settings.region or _region_of(client, settings.bucket)
+    if region != client.meta.region_name:
+        client = _client(settings, region)
+    patient = _client(replace(settings, read_timeout_s=max(settings.read_timeout_s, settings.copy_timeout_s)), region)
+    return Connection(_obstore(settings, region, _address_of(client, settings.bucket), credentials), client, patient)
+
+
+def _client(settings: S3Settings, region: str) -> Any:
+    # Imported late: it takes a third of a second and 40 MB, and is only needed for such mounts.
+    from botocore.config import Config
+
+    config = Config(
+        signature_version="s3v4",
+        connect_timeout=CONNECT_TIMEOUT_S,
+        read_timeout=settings.read_timeout_s,
+        max_pool_connections=settings.threads,
+        retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
+        s3={"addressing_style": "path" if settings.is_path_style else "virtual"},
+        proxies={"http": settings.proxy, "https": settings.proxy} if settings.proxy else None,
+        # Compatible services may only support the checksums that they require.
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+    )
+    with _one_at_a_time:
+        client = _session().create_client(
+            "s3",
+            region_name=region,
+            endpoint_url=settings.endpoint,
+            aws_access_key_id=settings.access_key,
+            aws_secret_access_key=settings.secret_key,
+            config=config,
+        )
+    if not settings.bucket.endswith(EXPRESS):
+        client.meta.events.register_first("request-created.s3.DeleteObjects", _check_by_md5)
+    for operation in ("ListObjects", "ListObjectsV2"):
+        client.meta.events.register(f"before-parse.s3.{operation}", s3_listing.take_objects)
+    return client
+
+
+def _check_by_md5(request: Any, **_: Any) -> None:
+    """Replace botocore's checksum by the one that all services support, and some require."""
+    for name in [name for name in request.headers if name.lower().startswith(("x-amz-checksum-", "x-amz-sdk-"))]:
+        del request.headers[name]
+    digest = hashlib.md5(request.data, usedforsecurity=False).digest()
+    request.headers["Content-MD5"] = base64.b64encode(digest).decode()
+
+
+def _region_of(client: Any, bucket: str) -> str:
+    """Return the region from the service; the default if the service has none.
+
+    Raises:   the error of the request: a guess would be used until the next start.
+    """
+    from botocore.exceptions import ClientError
+
+    failure: Exception | None = None
+    # The reply to a HEAD request has no body, so it does not contain the reason of a refusal; that of a listing does.
+    for ask in (client.head_bucket, functools.partial(client.list_objects_v2, MaxKeys=1)):
+        try:
+            answer, failure = ask(Bucket=bucket), None
+        except ClientError as error:
+            answer, failure = error.response, error
+            if answer["ResponseMetadata"]["HTTPStatusCode"] >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise
+        headers = answer.get("ResponseMetadata", {}).get("HTTPHeaders", {})
+        region = headers.get("x-amz-bucket-region") or answer.get("Error", {}).get("Region")
+        if region:
+            return str(region)
+        if failure is None:
+            return REGION
+    assert failure is not None
+    raise failure
+
+
+def _address_of(client: Any, bucket: str) -> tuple[str, bool]:
+    """Return botocore's address of a bucket, and whether obstore has to add the bucket's name."""
+    url = client.generate_presigned_url("head_bucket", Params={"Bucket": bucket}).partition("?")[0].rstrip("/")
+    ending = f"/{bucket}"
+    # In `http://bucket` without a path, the name is the host.
+    in_path = url.endswith(ending) and not url.endswith(f"/{ending}")
+    return (url.removesuffix(ending) if in_path else url), in_path
+
+
+@functools.cache
+def _session() -> Any:
+    """Return botocore's session, which is shared by all mounts, since it parses the description of S3."""
+    from botocore.loaders import JSONFileLoader
+    from botocore.session import Session
+
+    class Loader(JSONFileLoader):  # type: ignore[misc]
+        """Reads the descriptions into 9 MB of memory instead of 15."""
+
+        def _load_file(self, full_path: str, open_method: Any) -> Any:
+            if not Path(full_path).is_file():
+                return None
+            with open_method(full_path, "rb") as file:
+                return json.load(file, object_hook=_without_documentation)
+
+    # Its debug log contains whole requests, including tokens and signatures.
+    logging.getLogger("botocore").setLevel(logging.INFO)
+    session = Session()
+    session.get_component("data_loader").file_loader = Loader()
+    return session
+
+
+def _without_documentation(part: dict[str, Any]) -> dict[str, Any]:
+    if isinstance(part.get("documentation"), str):
+        part["documentation"] = ""
+    return part
+
+
+def _credentials(settings: S3Settings) -> Any:
+    """Return the credentials of the mount, else those that botocore finds, which are renewed automatically."""
+    from botocore.credentials import Credentials
+    from botocore.exceptions import NoCredentialsError
+
+    if settings.access_key:
+        return Credentials(settings.access_key, settings.secret_key)
+    with _one_at_a_time:
+        found = _session().get_credentials()
+    if found is None:
+        raise NoCredentialsError
+    return found
+
+
+def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], credentials: Any) -> Any:
+    from botocore.credentials import RefreshableCredentials
+    from obstore.store import S3Store
+
+    expire = isinstance(credentials, RefreshableCredentials)
+
+    async def current() -> Any:
+        keys = await asyncio.to_thread(credentials.get_frozen_credentials)  # may request new ones
+        return {
+            "access_key_id": keys.access_key,
+            "secret_access_key": keys.secret_key,
+            "token": keys.token,
+            "expires_at": datetime.now(UTC) + _CREDENTIALS_FOR + _RENEWED_BEFORE if expire else None,
+        }
+
+    endpoint, is_in_path = address
+    options: Any = {
+        "region": region,
+        # The variable AWS_ENDPOINT_URL_S3 would take precedence over `endpoint`.
+        "aws_endpoint_url_s3": endpoint,
+        "virtual_hosted_style_request": not is_in_path,
+    }
+    if settings.is_encrypted:
+        options["server_side_encryption"] = "AES256"
+    client = client_options(settings.read_timeout_s)
+    if settings.proxy:
+        client["proxy_url"] = settings.proxy
+    return S3Store(
+        settings.bucket,
+        config=options,
+        client_options=client,
+        retry_config={
+            "max_retries": settings.retries,
+            "retry_timeout": timedelta(seconds=settings.request_timeout_s),
+            "backoff": {"max_backoff": timedelta(seconds=5)},
+        },
+        credential_provider=current,
+    )

@@ -1,0 +1,384 @@
+"""S3 and compatible services: obstore transfers the data, botocore handles what obstore does not support.
+
+That includes keys that end with a slash (the markers of Alluxio 2.9), listings with keys that are not paths (a single
+`a//b` makes obstore's listing fail), copies and uploads in parts, conditions, the owner of the bucket, and encryption.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import hashlib
+import logging
+import re
+from collections.abc import AsyncIterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+from typing import Any
+
+from msgspec.structs import replace
+
+from pyalluxio.errors import AlluxioError, AlreadyExists, UfsFileDoesNotExist
+from pyalluxio.ufs.interface import UfsWriter
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, translated
+from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
+from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
+from pyalluxio.ufs.s3 import copy as s3_copy
+from pyalluxio.ufs.s3.connection import EXPRESS, Connection, connect, located
+from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
+from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
+from pyalluxio.ufs.s3.listing import PARSED
+from pyalluxio.ufs.s3.parts import hash_of_parts
+from pyalluxio.ufs.s3.services import AMAZON, service_at
+from pyalluxio.ufs.s3.settings import S3Settings
+from pyalluxio.ufs.s3.upload import S3Writer
+
+log = logging.getLogger(__name__)
+
+COMPARED_AT_ONCE = 100  # before they are deleted together
+# XML 1.0 cannot contain them, and a parser may change line breaks.
+_NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
+# The service replies to these after all data is copied.
+_SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
+_MOVED = ("PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException")
+_ALL_USERS = ("/global/AllUsers", "/global/AuthenticatedUsers")
+
+
+class S3Objects(ObstoreObjects):
+    """One bucket."""
+
+    def __init__(self, settings: S3Settings) -> None:
+        super().__init__(settings.type_name, settings.place, self._connect, settings.permissions)
+        self._settings = settings
+        self._bucket = settings.bucket
+        self._connection: Connection | None = None
+        self._service = settings.service or AMAZON
+        self._threads = ThreadPoolExecutor(settings.threads, thread_name_prefix="ufs-s3")
+        # Separate threads: otherwise renaming a folder would block all other requests.
+        self._slow_threads = ThreadPoolExecutor(settings.threads, thread_name_prefix="ufs-s3-copy")
+        self._asks_for_owner = settings.inherits_acl
+        self._knows_conditions = True
+        self._listed_etags = ListedEtags(settings.bucket, self.ask)
+        self._looked_up_etags = LookedUpEtags()
+        self.encryption = {"ServerSideEncryption": "AES256"} if settings.is_encrypted else {}
+
+    def marker(self, directory: str) -> str:
+        return f"{directory}/"
+
+    # --- requests --------------------------------------------------------------------------------------------------
+
+    def _connect(self) -> Any:
+        """Connect with both libraries and return obstore's store; blocks."""
+        settings = located(self._settings)
+        self._place = settings.place
+        self._service = settings.service or service_at(settings.place.address)
+        self._connection = connect(settings)
+        return self._connection.store
+
+    async def ask(self, operation: str, key: str, **arguments: Any) -> Any:
+        """Send a request with botocore's client, and return the reply; errors name `key`."""
+        try:
+            return await self._ask(operation, **arguments)
+        except Exception as error:
+            raise self._reason(error, key) from None
+
+    def _reason(self, error: Exception, key: str) -> AlluxioError:
+        if self._settings.region is None and code_of(error) in _MOVED:
+            self._opening = None  # the next request reads the region again
+        return translated(error, self._place, f"{self._bucket}/{key}")
+
+    async def _ask(self, operation: str, **arguments: Any) -> Any:
+        await self._store()
+        assert self._connection is not None, "`_store` creates it"
+        is_slow = operation in _SLOW
+        client = self._connection.patient if is_slow else self._connection.client
+        call = functools.partial(getattr(client, operation), Bucket=self._bucket, **arguments)
+        return await asyncio.get_running_loop().run_in_executor(self._slow_threads if is_slow else self._threads, call)
+
+    async def _explained(self, error: Exception, key: str) -> Exception:
+        """Return the reason of a failure. A refused HEAD has no body with the reason, so this requests a listing."""
+        if code_of(error) in ("AccessDenied", "400", "PermanentRedirect") and "<Code>" not in str(error):
+            try:
+                await self.ask("list_objects_v2", key, Prefix=key, MaxKeys=1)
+            except AlluxioError as reason:
+                return reason
+        return self._reason(error, key)
+
+    # --- names -----------------------------------------------------------------------------------------------------
+
+    async def head(self, key: str) -> Stored | None:
+        found = await self._head(key)
+        return None if found is None or folder_of(found, self._settings.folder_suffix) else found
+
+    async def examine(self, key: str) -> Stored | None:
+        are_md5 = self._settings.are_etags_md5
+        is_opaque = self._looked_up_etags.assumed() if are_md5 is None else not are_md5
+        if is_opaque is not None:
+            found = await self.head(key)
+            return None if found is None else replace(found, is_hash_opaque=is_opaque)
+        try:
+            reply = await self._ask("head_object", Key=key)  # obstore does not return the encryption
+        except Exception as error:
+            reason = await self._explained(error, key)
+            if isinstance(reason, UfsFileDoesNotExist):
+                return None
+            raise reason from None
+        found = _headed(key, reply)
+        self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
+        return None if folder_of(found, self._settings.folder_suffix) else found
+
+    async def _head(self, key: str) -> Stored | None:
+        if not key.endswith("/"):
+            with contextlib.suppress(ValueError):  # obstore only accepts paths
+                return await super().head(key)
+        try:
+            found = await self.ask("head_object", key, Key=key)
+        except UfsFileDoesNotExist:
+            return None
+        return _headed(key, found)
+
+    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        suffix, is_empty = self._settings.folder_suffix, True
+        async for page in self._pages(prefix, delimited=delimited, page_max=page_max):
+            found = page if suffix == USUAL else with_folders(page, suffix, delimited=delimited)
+            is_empty = is_empty and not found.objects and not found.prefixes
+            yield found
+        # The marker of the directory itself is not below the prefix then.
+        is_whole = not delimited and page_max > 1
+        if prefix and suffix != USUAL and (is_empty or is_whole):
+            own = await self._head(real_key(prefix, suffix))
+            if own is not None and folder_of(own, suffix):
+                yield Page([Stored(prefix, 0)])
+
+    def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page] | None:
+        if self._settings.folder_suffix != USUAL or self._bucket.endswith(EXPRESS):
+            return None
+        return self._pages(prefix, delimited=delimited, page_max=1000, after=after)
+
+    async def _pages(self, prefix: str, *, delimited: bool, page_max: int, after: str = "") -> AsyncIterator[Page]:
+        arguments: dict[str, Any] = {"Prefix": prefix, "MaxKeys": page_max}
+        if delimited:
+            arguments["Delimiter"] = "/"
+        is_v1 = self._settings.lists_by_v1
+        if after:
+            arguments["Marker" if is_v1 else "StartAfter"] = after
+        while True:
+            found = await self.ask("list_objects" if is_v1 else "list_objects_v2", prefix, **arguments)
+            objects = found.get(PARSED) or [_listed(item) for item in found.get("Contents", ())]
+            prefixes = [item["Prefix"] for item in found.get("CommonPrefixes", ())]
+            # A page of one object only shows whether a directory exists.
+            if page_max > 1 and await self._are_opaque(objects):
+                objects = [replace(each, is_hash_opaque=True) for each in objects]
+            yield Page(objects, prefixes)
+            if not found.get("IsTruncated"):
+                return
+            if is_v1:
+                last = max([*(item.key for item in objects[-1:]), *prefixes[-1:]], default="")
+                arguments["Marker"] = found.get("NextMarker") or last
+            else:
+                arguments["ContinuationToken"] = found["NextContinuationToken"]
+
+    async def _are_opaque(self, objects: Sequence[Stored]) -> bool:
+        """Return whether the ETags of these listed objects are not MD5s."""
+        if self._settings.are_etags_md5 is not None:
+            return not self._settings.are_etags_md5
+        if self._settings.expects_kms:
+            return True
+        # Other programs than those that write the data often create the empty objects, without their encryption.
+        sample = next((each.key for each in objects if each.length_bytes), None)
+        sample = sample or next((each.key for each in objects if not is_marker(each)), None)
+        return sample is not None and await self._listed_etags.are_opaque(sample)
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        await self._delete_all(keys)
+        suffix = self._settings.folder_suffix
+        folders = [real_key(key, suffix) for key in keys if key.endswith("/")] if suffix != USUAL else []
+        if folders:
+            await self._delete_all(folders)
+
+    async def _delete_all(self, keys: Sequence[str]) -> None:
+        in_bulk = [key for key in keys if not _NOT_IN_XML.search(key)] if self._settings.deletes_in_bulk else []
+        if len(in_bulk) > 1:
+            try:
+                await self._delete_in_bulk(in_bulk)
+                keys = [key for key in keys if _NOT_IN_XML.search(key)]
+            except NotOffered as error:
+                log.debug("%d objects are deleted one by one: %s", len(keys), error)
+        single = [functools.partial(self.ask, "delete_object", key, Key=key) for key in keys]
+        await in_parallel(single, DELETES_AT_ONCE)
+
+    async def _delete_in_bulk(self, keys: Sequence[str]) -> None:
+        names = [{"Key": key} for key in keys]
+        answer = await self.ask("delete_objects", keys[0], Delete={"Objects": names, "Quiet": True})
+        for failure in answer.get("Errors", ()):
+            raise translated(_Refused(failure), self._place, f"{self._bucket}/{failure.get('Key')}")
+
+    async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
+        changed = await self._delete_same_files([found for found in objects if not is_marker(found)])
+        markers = [found.key for found in objects if is_marker(found)]
+        if markers:
+            await self.delete(markers)
+        return changed
+
+    async def _delete_same_files(self, objects: Sequence[Stored]) -> list[Stored]:
+        await self._store()  # the conditions depend on the service
+        if not self._settings.deletes_in_bulk:
+            return await super().delete_unchanged(objects)
+        if self._service.deletes_by_version:
+            return await super().delete_unchanged(await self._delete_versions(objects))
+        changed: list[Stored] = []
+        for begin in range(0, len(objects), COMPARED_AT_ONCE):
+            known = objects[begin : begin + COMPARED_AT_ONCE]
+            found = await in_parallel([functools.partial(self.head, one.key) for one in known], DELETES_AT_ONCE)
+            pairs = [(old, now) for old, now in zip(known, found, strict=True) if now is not None]
+            changed += [now for old, now in pairs if not is_unchanged(old, now)]
+            await self.delete([old.key for old, now in pairs if is_unchanged(old, now)])
+        return changed
+
+    async def _delete_versions(self, objects: Sequence[Stored]) -> list[Stored]:
+        """Delete the objects that are still these versions, in one request; return the rest."""
+        names = {one.key: one for one in objects if one.content_hash and not _NOT_IN_XML.search(one.key)}
+        others = [one for one in objects if one.key not in names]
+        if not names:
+            return others
+        wanted = [{"Key": key, "ETag": f'"{one.content_hash}"'} for key, one in names.items()]
+        try:
+            answer = await self.ask("delete_objects", objects[0].key, Delete={"Objects": wanted, "Quiet": True})
+        except NotOffered as error:
+            log.debug("%d objects are compared before they are deleted: %s", len(objects), error)
+            return list(objects)
+        # If there is another reason, the next request for the same object reports it.
+        return others + [names[failure["Key"]] for failure in answer.get("Errors", ())]
+
+    async def permissions(self) -> Permissions:
+        if self._asks_for_owner:
+            try:
+                self._permissions = _inherited(await self._ask("get_bucket_acl"), self._settings)
+                self._asks_for_owner = False
+            except Exception as error:
+                # A refusal is final; a service that does not respond is asked again.
+                self._asks_for_owner = not hasattr(error, "response")
+                why = translated(error, self._place, self._bucket)
+                log.warning("Objects of %s have no owner, since its access list cannot be read: %s", self._bucket, why)
+        return self._permissions
+
+    # --- bytes -----------------------------------------------------------------------------------------------------
+
+    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
+        if only_new:
+            return await self._put_new(key, data)
+        if key.endswith("/") or len(data) > SMALL_BYTES:
+            # botocore's timeout applies between two pieces that it sends, obstore's until the reply.
+            own = real_key(key, self._settings.folder_suffix)
+            done = await self.ask("put_object", key, Key=own, Body=data, **self.encryption)
+            return str(done["ETag"]).strip('"')
+        return await super().put(key, data)
+
+    async def _put_new(self, key: str, data: bytes) -> str | None:
+        try:
+            if not self._knows_conditions:
+                raise NotOffered(f"{self._place.service} does not support conditional requests.")
+            done = await self.ask("put_object", key, Key=key, Body=data, IfNoneMatch="*", **self.encryption)
+            return str(done["ETag"]).strip('"')
+        except AlreadyExists:
+            # It may have been created by this request, which botocore repeats if a reply is lost.
+            found = await self.head(key)
+            if found is None or found.content_hash != hashlib.md5(data, usedforsecurity=False).hexdigest():
+                raise
+            return found.content_hash
+        except NotOffered:
+            # Some services support no conditions. Then two writers could both succeed, which the master's locks
+            # prevent.
+            self._knows_conditions = False
+            if await self.head(key) is not None:
+                raise AlreadyExists(f"{self._bucket}/{key} exists in the under storage.") from None
+        return await self.put(key, data)
+
+    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+        await self._store()  # the parts depend on the service
+        limits = self._service.limits
+        return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max)
+
+    async def copy(self, source: Stored, target: str) -> None:
+        await self._store()
+        await s3_copy.copy(self, self._service, source, target)
+
+    def place_of(self, key: str) -> dict[str, str]:
+        """Return an object's location as the source of a copy."""
+        return {"Bucket": self._bucket, "Key": key}
+
+    async def begin_upload(self, key: str, **attributes: Any) -> str:
+        """Return the id of an upload in parts, which is billed until it is completed or aborted."""
+        begun = await self.ask("create_multipart_upload", key, Key=key, **attributes, **self.encryption)
+        return str(begun["UploadId"])
+
+    async def complete_upload(self, key: str, upload_id: str, tags: Sequence[str]) -> str:
+        """Create the object from the parts with these tags; return its content hash."""
+        parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
+        try:
+            done = await self._ask(
+                "complete_multipart_upload", Key=key, UploadId=upload_id, MultipartUpload={"Parts": parts}
+            )
+        except Exception as error:
+            # If only the reply was lost, the repeated request finds no upload, but the object exists.
+            expected = hash_of_parts(tags) if code_of(error) == "NoSuchUpload" else None
+            found = None if expected is None else await self.head(key)
+            if expected is None or found is None or found.content_hash != expected:
+                raise self._reason(error, key) from None
+            return expected
+        return str(done["ETag"]).strip('"')
+
+    async def abort_upload(self, key: str, upload_id: str) -> None:
+        """Drop an upload; a failure is only logged, since something else failed before."""
+        try:
+            await self.ask("abort_multipart_upload", key, Key=key, UploadId=upload_id)
+        except AlluxioError as error:
+            log.warning("Parts of %s stay in the bucket %s until a rule removes them: %s", key, self._bucket, error)
+
+    async def close(self) -> None:
+        self._listed_etags.close()
+        for threads in (self._threads, self._slow_threads):
+            threads.shutdown(wait=False, cancel_futures=True)
+
+
+class _Refused(Exception):
+    """The error for one object of many, in the form of botocore's errors."""
+
+    def __init__(self, failure: Any) -> None:
+        super().__init__()
+        self.response = {"Error": failure}
+
+
+def _listed(item: Any) -> Stored:
+    tag = item.get("ETag")
+    return Stored(
+        key=item["Key"],
+        length_bytes=item["Size"],
+        last_modified_ms=int(item["LastModified"].timestamp() * 1000),
+        content_hash=None if tag is None else tag.strip('"'),
+    )
+
+
+def _headed(key: str, reply: Any) -> Stored:
+    # Like obstore, this accepts a reply without a time.
+    item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": reply["ContentLength"]}
+    return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply))
+
+
+def _inherited(acl: Any, settings: S3Settings) -> Permissions:
+    """Return the owner and mode from the bucket's access list; the default mode if there is none.
+
+    Source:   Alluxio 2.9 S3AUtils.translateBucketAcl; differs: there an owner without a grant gets mode 0.
+    """
+    owner = acl.get("Owner", {})
+    owner_id = owner.get("ID", "")
+    bits = 0
+    for grant in acl.get("Grants", ()):
+        grantee = grant.get("Grantee", {})
+        if grantee.get("ID", "") not in ("", owner_id) and not str(grantee.get("URI", "")).endswith(_ALL_USERS):
+            continue
+        bits |= {"READ": 0o500, "WRITE": 0o200, "FULL_CONTROL": 0o700}.get(grant.get("Permission", ""), 0)
+    name = settings.user_names.get(owner_id) or owner.get("DisplayName") or owner_id
+    return Permissions(name, name, bits or settings.permissions.mode)

@@ -1,0 +1,41 @@
+"""Differences between S3-compatible services and Amazon's that cannot be detected, or only too late."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """The properties of a service.
+
+    copies_parts        it can copy a part of an object to an upload; others copy objects of any size with one request
+    deletes_by_version  it can delete an object on the condition that it has a certain content hash; others ignore the
+                        condition, and delete
+    """
+
+    limits: PartLimits = field(default_factory=PartLimits)
+    copies_parts: bool = True
+    deletes_by_version: bool = False
+
+
+AMAZON = Service()
+_OTHERS = {
+    # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
+    ".amazonaws.com": Service(deletes_by_version=True),
+    ".amazonaws.com.cn": Service(deletes_by_version=True),
+    # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
+    # 64 MiB allow a file of unknown length to have 671 GB.
+    ".r2.cloudflarestorage.com": Service(PartLimits(streamed=Cut(64 * MIB), copied_max_bytes=(5 << 30) - 5 * MIB)),
+    ".storage.googleapis.com": Service(copies_parts=False),
+    ".gateway.storjshare.io": Service(copies_parts=False),
+}
+
+
+def service_at(address: str) -> Service:
+    """Return the properties of the service at `https://host:port`."""
+    host = f".{urlsplit(address).hostname or ''}"
+    return next((service for ending, service in _OTHERS.items() if host.endswith(ending)), AMAZON)
