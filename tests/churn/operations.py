@@ -13,7 +13,7 @@ import shutil
 from collections.abc import Collection
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import Unknown
 from tests.churn import model
 from tests.churn.content import content

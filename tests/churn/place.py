@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import AlluxioError, FileIncomplete, NotFound, OutOfRange, Status
 from tests.churn import model
 from tests.churn.content import UNIT, version_of

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.quorum import QuorumAdministration
+from pyalluxio.client.admin.quorum import QuorumAdministration
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages

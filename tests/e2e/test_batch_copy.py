@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from pyalluxio.client.batch_copy import MARK, Batch, Failed, Order, Wanted
-from pyalluxio.client.copying import take_over
+from pyalluxio.client.copy.batch_copy import MARK, Batch, Failed, Order, Wanted
+from pyalluxio.client.copy.copying import take_over
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import NotFound, Status
 from tests.e2e import cluster

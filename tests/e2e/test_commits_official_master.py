@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.leader import LeaderFinder
+from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.channel import ChannelOptions

@@ -13,7 +13,7 @@ import pytest
 
 from pyalluxio import conf
 from pyalluxio.client import FileSystem
-from pyalluxio.client.connection import channel_options
+from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.errors import AlluxioError, PermissionDenied
 from pyalluxio.master.jobs.copy_calls import CopyCalls
 from pyalluxio.master.jobs.file_job import File, FileJob

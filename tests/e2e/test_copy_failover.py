@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from pyalluxio.client.admin.jobs import Outcome
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.jobs import Outcome
 from tests.e2e import quorum as quorums
 from tests.e2e.cluster import Cluster
 from tests.e2e.test_load_failover import stop

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.quorum import QuorumAdministration
+from pyalluxio.client.admin.quorum import QuorumAdministration
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.wire.channel import ChannelOptions
 from tests.e2e.cluster import ServerProcess, alluxio, master_process

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio import FileSystem
-from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlreadyExists, NotFound
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster

@@ -19,7 +19,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import AsyncFileSystem, file_writer, whole_file
+from pyalluxio.client import AsyncFileSystem
+from pyalluxio.client.write import file_writer, whole_file
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.quorum import QuorumAdministration, address_of
+from pyalluxio.client.admin.quorum import QuorumAdministration, address_of
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.wire.channel import ChannelOptions
 from tests.e2e.cluster import HOST, ServerProcess, alluxio, master_process

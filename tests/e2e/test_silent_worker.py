@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import AsyncFileSystem, file_writer, silent_workers
+from pyalluxio.client import AsyncFileSystem, silent_workers
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.policy import Locality, Policy
+from pyalluxio.client.write import file_writer
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 from tests.waiting import until, until_answered

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio import FileSystem
-from pyalluxio.client.block_writer import LocalBlockWriter, RemoteWriter
+from pyalluxio.client.write.block_writer import LocalBlockWriter, RemoteWriter
 from pyalluxio.errors import Unavailable
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
@@ -130,7 +130,7 @@ def test_the_writer_waits_for_a_worker_that_is_behind(
     served: Cluster, fs: FileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Else a client of the S3 endpoint would send a whole object at once, and time out while it is being stored."""
-    monkeypatch.setattr("pyalluxio.client.block_writer.COPY_AHEAD_BYTES_MAX", 3 * MB)
+    monkeypatch.setattr("pyalluxio.client.write.block_writer.COPY_AHEAD_BYTES_MAX", 3 * MB)
     confirmed_mb: list[int] = []
     copy = RemoteWriter.copy
 

@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pyalluxio.client.leader import is_unreachable
+from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.errors import (
     Cancelled,
     DeadlineExceeded,
@@ -251,7 +251,7 @@ async def test_the_server_sees_that_the_channel_is_in_use(open_channel: Callable
 
 PROGRAM = """
 import asyncio, os, signal, sys, time
-from pyalluxio.client.session import Session
+from pyalluxio.client.blocking.session import Session
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.methods import method
 

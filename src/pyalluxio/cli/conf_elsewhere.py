@@ -10,7 +10,7 @@ from pyalluxio.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 
 class Shown(NamedTuple):
@@ -30,7 +30,7 @@ class OnServer(NamedTuple):
 
 def of_leader(invocation: Invocation) -> list[Shown]:
     """Return every property as it is in force on the leading master."""
-    from pyalluxio.client.master_client import CONFIGURATION
+    from pyalluxio.client.masters.master_client import CONFIGURATION
     from pyalluxio.wire.gen.meta_master_pb2 import GetConfigurationPOptions
     from pyalluxio.wire.methods import method
 

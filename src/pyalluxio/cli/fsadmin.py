@@ -18,7 +18,7 @@ from pyalluxio.cli.master_calls import ask
 from pyalluxio.errors import AlluxioError, InvalidArgument
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 CLEAR_TIMEOUT_S = 10.0
 
@@ -194,7 +194,7 @@ async def _clear(
     import asyncio
 
     from pyalluxio.cli.reports.info_report import worker_infos
-    from pyalluxio.client.connection import channel_options
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.wire.channel import Channel
     from pyalluxio.wire.gen import block_worker_pb2, metric_master_pb2
     from pyalluxio.wire.methods import method

@@ -14,7 +14,7 @@ from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup
 from pyalluxio.cli.master_calls import ask
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 SERVICE = "alluxio.grpc.meta.MetaMasterConfigurationService"
 

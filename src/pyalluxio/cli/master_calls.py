@@ -17,9 +17,9 @@ from pyalluxio.errors import Unavailable
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
-    from pyalluxio.client.master_client import MasterClient
-    from pyalluxio.client.outage import Outage
-    from pyalluxio.client.quorum import QuorumView
+    from pyalluxio.client.admin.quorum import QuorumView
+    from pyalluxio.client.masters.master_client import MasterClient
+    from pyalluxio.client.masters.outage import Outage
     from pyalluxio.conf import Configuration
 
 Result = TypeVar("Result")
@@ -94,7 +94,7 @@ async def patiently(
 
 
 def _why(view: QuorumView) -> str:
-    from pyalluxio.client.quorum import why_no_master_serves
+    from pyalluxio.client.admin.quorum import why_no_master_serves
 
     why = why_no_master_serves(view)
     if view.of_leader is not None:
@@ -119,8 +119,8 @@ def masters_at(addresses: Sequence[str], configuration: Configuration, problems_
 
     async def look() -> QuorumView:
         # Imported here, since it is only needed without a leader.
-        from pyalluxio.client.connection import channel_options
-        from pyalluxio.client.quorum import QuorumAdministration
+        from pyalluxio.client.admin.quorum import QuorumAdministration
+        from pyalluxio.client.masters.connection import channel_options
 
         quorum = QuorumAdministration(addresses, channel_options(configuration))
         try:
@@ -133,8 +133,8 @@ def masters_at(addresses: Sequence[str], configuration: Configuration, problems_
 
 async def problems_at(addresses: Sequence[str], configuration: Configuration) -> list[dict[str, str]] | None:
     """Return the problems that the masters at these RPC addresses report, as plain data; None if they are unknown."""
-    from pyalluxio.client import problems
-    from pyalluxio.client.quorum import CALLER
+    from pyalluxio.client.admin import problems
+    from pyalluxio.client.admin.quorum import CALLER
 
     reported = problems.reported(await masters_at(addresses, configuration, CALLER)())
     return None if reported is None else [problem._asdict() for problem in reported]
@@ -156,8 +156,8 @@ def ask(invocation: Invocation, question: Callable[[MasterClient], Coroutine[Any
 def master_client(invocation: Invocation, addresses: Sequence[str] | None = None) -> MasterClient:
     """Return a client of the cluster's masters, or of those at `addresses`, for an interactive command."""
     # Imported here: `info version` and `--help` need none of it.
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.connection import channel_options
+    from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.conf.addresses import master_rpc_addresses
 
     configuration = invocation.configuration()

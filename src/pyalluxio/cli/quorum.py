@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
     from typing import Any
 
-    from pyalluxio.client.quorum import QuorumAdministration
+    from pyalluxio.client.admin.quorum import QuorumAdministration
 
 Result = TypeVar("Result")
 
@@ -55,7 +55,7 @@ def info(invocation: Invocation, domain: str, form: str) -> int:
       alluxio quorum info
       alluxio quorum info --domain MASTER --json
     """
-    from pyalluxio.client.quorum import no_leader
+    from pyalluxio.client.admin.quorum import no_leader
 
     view = _run(invocation, domain, lambda quorum: quorum.view())
     if not view.answers:
@@ -135,8 +135,8 @@ def _address(text: str) -> tuple[str, int]:
 
 def _run(invocation: Invocation, domain: str, work: Callable[[QuorumAdministration], Awaitable[Result]]) -> Result:
     # Imported here: the overview of commands needs no gRPC.
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.quorum import QuorumAdministration
+    from pyalluxio.client.admin.quorum import QuorumAdministration
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.conf.addresses import job_master_rpc_addresses, master_rpc_addresses
 
     configuration = invocation.configuration()

@@ -6,18 +6,18 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pyalluxio.client.blocking import FileSystem
+    from pyalluxio.client.blocking.blocking import FileSystem
     from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.file_system import AsyncFileSystem
-    from pyalluxio.client.leader import LeaderFinder
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.leader import LeaderFinder
+    from pyalluxio.client.masters.master_client import MasterClient
 
 _PLACES = {
     "AsyncFileSystem": "file_system",
     "FileInfo": "file_info",
-    "FileSystem": "blocking",
-    "LeaderFinder": "leader",
-    "MasterClient": "master_client",
+    "FileSystem": "blocking.blocking",
+    "LeaderFinder": "masters.leader",
+    "MasterClient": "masters.master_client",
 }
 
 __all__ = ["AsyncFileSystem", "FileInfo", "FileSystem", "LeaderFinder", "MasterClient"]

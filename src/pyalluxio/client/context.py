@@ -19,13 +19,13 @@ from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
-    from pyalluxio.client.block_folders import BlockFolders
     from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.client.moved_bytes import MovedBytes
-    from pyalluxio.client.renewals import Renewals
+    from pyalluxio.client.read.block_folders import BlockFolders
     from pyalluxio.client.settings import Settings
     from pyalluxio.client.silent_workers import SilentWorkers
+    from pyalluxio.client.write.renewals import Renewals
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -95,14 +95,14 @@ class Context:
     @cached_property
     def folders(self) -> BlockFolders:
         """Where workers on this host have their blocks."""
-        from pyalluxio.client.block_folders import BlockFolders
+        from pyalluxio.client.read.block_folders import BlockFolders
 
         return BlockFolders(self.channel, self.moved.read, self.clock)
 
     @cached_property
     def renewals(self) -> Renewals:
         """What shows the master that writers of temporary files live."""
-        from pyalluxio.client.renewals import Renewals
+        from pyalluxio.client.write.renewals import Renewals
 
         return Renewals(self.master)
 

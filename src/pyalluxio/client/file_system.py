@@ -26,10 +26,10 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
-from pyalluxio.client.connection import channel_options
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.master_client import MasterClient
+from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.path_calls import PathCalls, StrPath
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
@@ -39,8 +39,8 @@ from pyalluxio.errors import (
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
 if TYPE_CHECKING:
-    from pyalluxio.client.jobs import Jobs
-    from pyalluxio.client.outage import Outage
+    from pyalluxio.client.admin.jobs import Jobs
+    from pyalluxio.client.masters.outage import Outage
     from pyalluxio.client.trees import Progress
     from pyalluxio.conf import Configuration
 
@@ -116,7 +116,7 @@ class AsyncFileSystem(PathCalls):
     @cached_property
     def jobs(self) -> Jobs:
         """Jobs that copy, move and load files with the workers."""
-        from pyalluxio.client.jobs import Jobs
+        from pyalluxio.client.admin.jobs import Jobs
 
         return Jobs.of(self._master, self.configuration)
 
@@ -258,7 +258,7 @@ class AsyncFileSystem(PathCalls):
         verify           look again afterwards, and load what is missing
         partial_listing  do not count the files first, so that the total remains unknown
         """
-        from pyalluxio.client.metadata_walk import sync_if_due
+        from pyalluxio.client.admin.metadata_walk import sync_if_due
         from pyalluxio.wire import load_request
 
         path = self._path_to_read(path)
@@ -273,7 +273,7 @@ class AsyncFileSystem(PathCalls):
 
         Raises:   FailedPrecondition: no worker runs here.  ResourceExhausted, at the end: the files do not fit there.
         """
-        from pyalluxio.client import local_loading
+        from pyalluxio.client.admin import local_loading
 
         worker = await local_loading.local_worker(self._context)
         cached_ids, has_loaded = set(), False

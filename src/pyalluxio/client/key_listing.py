@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client import options
-from pyalluxio.client.master_client import FILES
+from pyalluxio.client.masters.master_client import FILES
 from pyalluxio.errors import Unimplemented
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import key_listing_pb2

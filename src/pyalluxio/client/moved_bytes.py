@@ -16,7 +16,7 @@ from pyalluxio.wire.gen.common_pb2 import Metric, MetricType
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)

@@ -22,9 +22,9 @@ from pyalluxio.client import acl as acl_text
 from pyalluxio.client import options
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
-from pyalluxio.client.listed_files import may_be_read_by_all
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
-from pyalluxio.client.quick_open import QuickOpen
+from pyalluxio.client.read.listed_files import may_be_read_by_all
+from pyalluxio.client.read.quick_open import QuickOpen
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlluxioError,
@@ -42,9 +42,9 @@ from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
-    from pyalluxio.client.file_reader import AsyncFileReader
-    from pyalluxio.client.file_writer import AsyncFileWriter
     from pyalluxio.client.policy import Policy
+    from pyalluxio.client.read.file_reader import AsyncFileReader
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -556,7 +556,7 @@ class PathCalls:
         began_s:    when the caller's own call began, from `quick.long_call`.
         Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.  PermissionDenied.
         """
-        from pyalluxio.client.file_reader import AsyncFileReader, check_readable
+        from pyalluxio.client.read.file_reader import AsyncFileReader, check_readable
 
         path = self._path_to_read(path)
         kind = self._defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
@@ -623,8 +623,8 @@ class PathCalls:
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
                      Unimplemented: `if_file_id`, with official masters or below feature level 3.
         """
-        from pyalluxio.client.file_writer import AsyncFileWriter
-        from pyalluxio.client.new_file import NewFile
+        from pyalluxio.client.write.file_writer import AsyncFileWriter
+        from pyalluxio.client.write.new_file import NewFile
 
         path = self._new_path(path)
         defaults = self._defaults_at(path)
@@ -707,7 +707,7 @@ class PathCalls:
 
     async def write_bytes(self, path: StrPath, data: Any, **wanted: Any) -> None:
         """Create a file with this content, retrying if a worker fails; the options are those of `create_file`."""
-        from pyalluxio.client.whole_file import write_whole
+        from pyalluxio.client.write.whole_file import write_whole
 
         async def fill(writer: AsyncFileWriter) -> None:
             await writer.write(view)

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
-from pyalluxio.client.copy_items import Items
-from pyalluxio.client.copy_plan import Plan
-from pyalluxio.client.copying import Advance, Copier
+from pyalluxio.client.copy.copy_items import Items
+from pyalluxio.client.copy.copy_plan import Plan
+from pyalluxio.client.copy.copying import Advance, Copier
 from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound, PermissionDenied
 
 if TYPE_CHECKING:

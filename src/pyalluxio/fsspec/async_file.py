@@ -6,8 +6,8 @@ from typing import Any
 
 from fsspec.asyn import AbstractAsyncStreamedFile, AsyncFileSystem
 
-from pyalluxio.client.file_reader import AsyncFileReader
-from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.fsspec.details import details_of
 
 

@@ -10,10 +10,10 @@ from typing import Any, Self
 from fsspec.asyn import AsyncFileSystem
 from fsspec.spec import AbstractBufferedFile
 
-from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
-from pyalluxio.client.file_reader import AsyncFileReader, FileReplaced, has_other_content
-from pyalluxio.client.file_writer import AsyncFileWriter
-from pyalluxio.client.whole_file import write_whole
+from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has_other_content
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import OutOfRange
 from pyalluxio.fsspec.details import details_of
 

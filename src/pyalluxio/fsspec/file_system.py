@@ -28,11 +28,11 @@ from fsspec.utils import isfilelike, stringify_path
 
 from pyalluxio import path as paths
 from pyalluxio.client import local_calls
-from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.client.blocking.new_text import NewText
 from pyalluxio.client.file_system import authority_of
-from pyalluxio.client.file_writer import AsyncFileWriter
-from pyalluxio.client.new_text import NewText
-from pyalluxio.client.whole_file import write_whole
+from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
     AlreadyExists,
     DirectoryNotEmpty,

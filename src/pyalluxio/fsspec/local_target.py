@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import BinaryIO
 
-from pyalluxio.client.local_names import unfinished_name
+from pyalluxio.client.copy.local_names import unfinished_name
 
 
 @contextlib.asynccontextmanager

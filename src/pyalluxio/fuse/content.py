@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_writer import AsyncFileWriter
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
 
 FILE_BYTES_MAX = 8 << 20  # in memory
 MOUNT_BYTES_MAX = 256 << 20

@@ -30,8 +30,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, NamedTuple
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_writer import AsyncFileWriter
-from pyalluxio.client.whole_file import write_whole
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlluxioError, NotFound, Unimplemented
 from pyalluxio.fuse import changes, replace_lock
 from pyalluxio.fuse.attributes import MTIME, Attributes

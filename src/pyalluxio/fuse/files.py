@@ -23,10 +23,10 @@ from time import monotonic
 from typing import NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.client.file_reader import AsyncFileReader
-from pyalluxio.client.file_writer import AsyncFileWriter
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read_permission import require_readable
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fuse import callers
 from pyalluxio.fuse.attributes import Attributes

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 
-from pyalluxio.client.file_reader import AsyncFileReader
+from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import AlluxioError, FileIncomplete, NotFound, OutOfRange
 from pyalluxio.fuse.attributes import Attributes
 from pyalluxio.fuse.nodes import Node

@@ -17,7 +17,7 @@ from time import monotonic
 from pyalluxio import path as paths
 from pyalluxio.client import options
 from pyalluxio.client.context import Context
-from pyalluxio.client.new_file import NewFile
+from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.errors import AlreadyExists, NotFound
 from pyalluxio.fuse.refusals import Refused
 

@@ -7,9 +7,9 @@ import stat
 from time import monotonic
 
 from pyalluxio import path as paths
-from pyalluxio.client.connection import login_user
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.masters.connection import login_user
 from pyalluxio.errors import NotDirectory, NotFound
 from pyalluxio.fuse import owners
 from pyalluxio.fuse.attributes import Attributes

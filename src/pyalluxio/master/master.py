@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
-from pyalluxio.client.block_fetches import BlockFetches
+from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.ids import file_id_of_block

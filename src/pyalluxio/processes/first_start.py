@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from pyalluxio.client.connection import channel_options
-from pyalluxio.client.quorum import SERVICE, QuorumAdministration
+from pyalluxio.client.admin.quorum import SERVICE, QuorumAdministration
+from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import journal_addresses, own_journal_address, split
 from pyalluxio.errors import ConfigurationError, FailedPrecondition, Unavailable

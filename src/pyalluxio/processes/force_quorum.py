@@ -7,9 +7,9 @@ import functools
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.connection import channel_options
-from pyalluxio.client.leader import is_unreachable
-from pyalluxio.client.quorum import QuorumAdministration, QuorumView, address_of, leader_of
+from pyalluxio.client.admin.quorum import QuorumAdministration, QuorumView, address_of, leader_of
+from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.conf.addresses import journal_addresses, master_rpc_addresses, own_host, own_journal_address
 from pyalluxio.journal.quorum import forced_recovery
 from pyalluxio.journal.quorum.forced_recovery import Plan

@@ -20,8 +20,8 @@ from typing import Any
 import uvloop
 from msgspec.structs import replace
 
-from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.client.quorum import QuorumAdministration
+from pyalluxio.client.admin.quorum import QuorumAdministration
+from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import journal_addresses, own_host, own_journal_address, split
 from pyalluxio.conf.host import process_user

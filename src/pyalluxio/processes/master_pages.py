@@ -10,8 +10,8 @@ from typing import Any
 
 from starlette.routing import BaseRoute
 
-from pyalluxio.client.connection import channel_options
-from pyalluxio.client.problems import Problem
+from pyalluxio.client.admin.problems import Problem
+from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster.config_report import ServerConfiguration, servers_of

@@ -85,8 +85,8 @@ class OfficialLeader:
         if not await self.leads():
             raise FailedPrecondition("The official master that sent this job does not lead any more.")
         # Imported here: most masters never need a client of the whole file system.
+        from pyalluxio.client.admin.official_job_work import carry_out
         from pyalluxio.client.file_system import AsyncFileSystem
-        from pyalluxio.client.official_job_work import carry_out
 
         if self._files is None:
             files = await AsyncFileSystem.connect(configuration=self._conf)

@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
-from pyalluxio.client.connection import channel_options
-from pyalluxio.client.quorum import QuorumAdministration, QuorumView, address_of, is_member, leader_of, no_leader
+from pyalluxio.client.admin.quorum import QuorumAdministration, QuorumView, address_of, is_member, leader_of, no_leader
+from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.processes.host_files import Host

@@ -13,9 +13,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol, Self, TypeVar
 
-from pyalluxio.client.connection import channel_options
-from pyalluxio.client.master_client import MasterClient
-from pyalluxio.client.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker, WorkerAdministration, what_keeps
+from pyalluxio.client.admin.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker, WorkerAdministration, what_keeps
+from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.processes.host_files import Host

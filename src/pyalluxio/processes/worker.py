@@ -21,11 +21,11 @@ from typing import Any
 
 import uvloop
 
-from pyalluxio.client.block_fetches import BlockFetches
-from pyalluxio.client.connection import channel_options
+from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.copy_process import CopyProcess
-from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.client.retry import RETRYABLE
+from pyalluxio.client.masters.connection import channel_options
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, split, worker_host
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable

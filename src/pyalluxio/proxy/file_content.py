@@ -6,8 +6,8 @@ from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_reader import AsyncFileReader, FileReplaced, has_other_content
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has_other_content
 from pyalluxio.proxy.exchange import Exchange
 
 PIECE_BYTES = 2 << 20

@@ -8,8 +8,8 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from pyalluxio.client.connection import login_user
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.masters.connection import login_user
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted
 

@@ -20,8 +20,8 @@ from pyalluxio.master.metastore.paced_writes import Pace
 from pyalluxio.web.visitor import VISITOR
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_reader import AsyncFileReader
     from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.read.file_reader import AsyncFileReader
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from pyalluxio.client.problems import Problem, reported
-from pyalluxio.client.quorum import VISITOR, QuorumAdministration, QuorumView, address_of
+from pyalluxio.client.admin.problems import Problem, reported
+from pyalluxio.client.admin.quorum import VISITOR, QuorumAdministration, QuorumView, address_of
 from pyalluxio.wire.channel import ChannelOptions
 
 REFRESH_S = 5.0

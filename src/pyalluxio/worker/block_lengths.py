@@ -20,7 +20,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.retry import RETRYABLE
+from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_master_pb2 as pb

@@ -17,8 +17,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.client.leader import LeaderFinder, is_unreachable
-from pyalluxio.client.retry import RETRYABLE, Retry, RetryPolicy
+from pyalluxio.client.masters.leader import LeaderFinder, is_unreachable
+from pyalluxio.client.masters.retry import RETRYABLE, Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.local.nested_mounts import mounts_of

@@ -14,7 +14,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, suppress
 from typing import Any
 
-from pyalluxio.client.retry import RETRYABLE
+from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,

@@ -26,7 +26,7 @@ HEAVY = (
     "lmdb",
     "uvloop",
     "msgspec",
-    "pyalluxio.client.file_writer",
+    "pyalluxio.client.write.file_writer",
     "pyalluxio.master",
 )
 

@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.cli.jobs import waiting
 from pyalluxio.cli.jobs.output import failure_of, outcome_lines, progress_text
 from pyalluxio.cli.main import run as run_program
-from pyalluxio.client.jobs import FailedFile, Outcome, Progress
+from pyalluxio.client.admin.jobs import FailedFile, Outcome, Progress
 from pyalluxio.wire.gen import job_master_pb2 as pb
 from tests.unit.client.test_jobs import NUMBER, SmallJobMaster, client_of
 

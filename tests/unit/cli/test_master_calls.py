@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.cli import master_calls
-from pyalluxio.client.outage import Outage, Search
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.quorum import QuorumView
+from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress

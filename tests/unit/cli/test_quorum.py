@@ -9,7 +9,7 @@ import pytest
 
 from pyalluxio.cli import forms
 from pyalluxio.cli.reports import quorum_report
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.errors import Unavailable
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress

@@ -10,8 +10,8 @@ from pyalluxio.client import options as request_options
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import FileInfo, file_info
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.client.master_client import MasterClient
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.options import replace_file
 from pyalluxio.wire.channel import ChannelOptions
 from tests.configuration import conf_of

@@ -16,10 +16,10 @@ from typing import Any
 
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.leader import LeaderFinder, version_probe
-from pyalluxio.client.master_client import CONFIGURATION, FILES, MasterClient
+from pyalluxio.client.masters.leader import LeaderFinder, version_probe
+from pyalluxio.client.masters.master_client import CONFIGURATION, FILES, MasterClient
+from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.client.policy import Locality
-from pyalluxio.client.retry import RetryPolicy
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.wire import version_service

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import batch_copy, copying
-from pyalluxio.client.batch_copy import Batch, Failed, Order, Wanted
-from pyalluxio.client.moving import move
+from pyalluxio.client.copy import batch_copy, copying
+from pyalluxio.client.copy.batch_copy import Batch, Failed, Order, Wanted
+from pyalluxio.client.copy.moving import move
 from pyalluxio.errors import Aborted, FailedPrecondition, Status
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from tests.unit.client.master_in_process import Files, copy_content

@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 import pyalluxio
-from pyalluxio.client.blocking_files import WRITE_BUFFER_BYTES
+from pyalluxio.client.blocking.blocking_files import WRITE_BUFFER_BYTES
 from pyalluxio.errors import InvalidArgument, NotFound, OutOfSpace, ResourceExhausted
 from tests.unit.client.small_cluster import SmallCluster, small_cluster
 from tests.waiting import until

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.copy_items import Item, Items
-from pyalluxio.client.copying import Advance, Copier
+from pyalluxio.client.copy.copy_items import Item, Items
+from pyalluxio.client.copy.copying import Advance, Copier
 
 NO_CLUSTER: Any = None
 

@@ -9,7 +9,7 @@ from types import TracebackType
 
 import pytest
 
-from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 
 
 class File(io.RawIOBase):

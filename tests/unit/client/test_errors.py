@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from pyalluxio import errors
-from pyalluxio.client.file_reader import FileReplaced
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import AlluxioError
 from tests.unit.client.small_cluster import small_cluster
 

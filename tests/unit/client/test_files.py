@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import context, silent_workers
-from pyalluxio.client.block_reader import INLINE_BYTES_MAX, LocalBlockReader
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
+from pyalluxio.client.read.block_reader import INLINE_BYTES_MAX, LocalBlockReader
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import (
     BlockHasNoCopy,

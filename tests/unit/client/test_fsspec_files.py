@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.client.file_reader import FileReplaced
+from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
 from pyalluxio.fsspec.local_target import local_target

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.jobs import Jobs, Progress
-from pyalluxio.client.leader import JOB_MASTER, META_MASTER, LeaderFinder, version_probe
-from pyalluxio.client.master_client import JOBS, MasterClient
+from pyalluxio.client.admin.jobs import Jobs, Progress
+from pyalluxio.client.masters.leader import JOB_MASTER, META_MASTER, LeaderFinder, version_probe
+from pyalluxio.client.masters.master_client import JOBS, MasterClient
 from pyalluxio.errors import Internal, NotLeader, Unimplemented
 from pyalluxio.wire import version_service
 from pyalluxio.wire.channel import ChannelOptions
@@ -98,7 +98,7 @@ def not_asked() -> MasterClient:
 
 async def test_waiting_survives_a_change_of_the_leader(monkeypatch: pytest.MonkeyPatch) -> None:
     """A copy of a day must not have to be watched anew because a master was restarted."""
-    monkeypatch.setattr("pyalluxio.client.jobs.POLL_S", 0.01)
+    monkeypatch.setattr("pyalluxio.client.admin.jobs.POLL_S", 0.01)
     steps = [pb.RUNNING, pb.RUNNING, pb.RUNNING, pb.FAILED]
     second = SmallJobMaster(steps, is_leading=False)
     first = SmallJobMaster(steps, leads_for=2, successor=second)

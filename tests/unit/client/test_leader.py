@@ -7,8 +7,8 @@ import gc
 
 import pytest
 
-from pyalluxio.client.known_masters import ClusterInfo, StandsBy
-from pyalluxio.client.leader import LeaderFinder, NoLeader
+from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
+from pyalluxio.client.masters.leader import LeaderFinder, NoLeader
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from tests.waiting import until
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.client import block_folders, listed_files
 from pyalluxio.client.file_info import AclEntry, BlockInfo, BlockLocation, FileInfo, WorkerAddress
-from pyalluxio.client.listed_files import ListedFiles
+from pyalluxio.client.read import block_folders, listed_files
+from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import NotFound
 from tests.unit.client.small_cluster import BLOCK, SmallCluster, small_cluster
 from tests.waiting import until

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from pyalluxio.client.master_client import MasterClient
+from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.moved_bytes import MovedBytes
 from pyalluxio.errors import Unavailable
 from tests.configuration import conf_of

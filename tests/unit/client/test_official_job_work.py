@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import official_job_work
+from pyalluxio.client.admin import official_job_work
+from pyalluxio.client.admin.official_job_work import carry_out
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, WorkerAddress
-from pyalluxio.client.official_job_work import carry_out
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Unavailable
 from pyalluxio.wire.job_configs import PersistConfig, SetReplicaConfig
 

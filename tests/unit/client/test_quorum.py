@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.leader import NoLeader
-from pyalluxio.client.quorum import SERVICE, QuorumAdministration, why_no_leader
+from pyalluxio.client.admin.quorum import SERVICE, QuorumAdministration, why_no_leader
+from pyalluxio.client.masters.leader import NoLeader
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, NotLeader
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb

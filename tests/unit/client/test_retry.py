@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from pyalluxio.client.leader import NoLeader
-from pyalluxio.client.retry import Retry, RetryPolicy
+from pyalluxio.client.masters.leader import NoLeader
+from pyalluxio.client.masters.retry import Retry, RetryPolicy
 from pyalluxio.errors import BY_STATUS, AlluxioError, Status, Unavailable, from_status
 
 

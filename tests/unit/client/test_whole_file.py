@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import whole_file
-from pyalluxio.client.retry import RESTARTING
+from pyalluxio.client.masters.retry import RESTARTING
+from pyalluxio.client.write import whole_file
 from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
 
 WORKERS = ("w1", "w2")

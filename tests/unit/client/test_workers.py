@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client import workers as client_workers
-from pyalluxio.client.workers import WorkerAdministration
+from pyalluxio.client.admin import workers as client_workers
+from pyalluxio.client.admin.workers import WorkerAdministration
 from pyalluxio.errors import NotFound
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import options
-from pyalluxio.client.new_file import NewFile
+from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.errors import FileReplaced, Unimplemented
 from pyalluxio.master.state.tx import INODES
 from tests.unit.client.master_in_process import Files

@@ -13,10 +13,10 @@ import pytest
 
 from pyalluxio.cli.fs import sync_task
 from pyalluxio.client import file_info
-from pyalluxio.client.consistency_walk import ConsistencyWalk
+from pyalluxio.client.admin.consistency_walk import ConsistencyWalk
+from pyalluxio.client.admin.metadata_walk import MetadataWalk
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.master_client import MasterClient
-from pyalluxio.client.metadata_walk import MetadataWalk
+from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.options import Defaults
 from pyalluxio.errors import AlluxioError, FailedPrecondition, FileDoesNotExist, NotFound
 from pyalluxio.ufs.interface import TreePage

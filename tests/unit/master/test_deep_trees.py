@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.client.moving import delete_directories
+from pyalluxio.client.copy.moving import delete_directories
 from pyalluxio.errors import AccessDenied, InvalidPath
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.state.inode_tree import lookup

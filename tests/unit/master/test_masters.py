@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.leader import NoLeader
+from pyalluxio.client.masters.leader import NoLeader
 from pyalluxio.errors import NotFound, ResourceExhausted, Unavailable
 from pyalluxio.master.cluster import masters as masters_module
 from pyalluxio.master.cluster.masters import Masters, MetaMasterMasterService

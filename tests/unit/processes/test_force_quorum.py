@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.errors import Unavailable, Unimplemented
 from pyalluxio.journal.quorum.survivors import Answer
 from pyalluxio.processes.force_quorum import answers_of, witnesses

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.leader import NoLeader
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.quorum import QuorumView
+from pyalluxio.client.masters.leader import NoLeader
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Unavailable
 from pyalluxio.processes.host_files import Host
 from pyalluxio.processes.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped

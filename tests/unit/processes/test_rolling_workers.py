@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from pyalluxio.client.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker
+from pyalluxio.client.admin.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker
 from pyalluxio.processes.host_files import Host
 from pyalluxio.processes.rolling_workers import Member, RollingRestart, Stopped
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.errors import Unavailable
 from pyalluxio.web import other_masters
 from pyalluxio.web.other_masters import Follower, OtherMasters, PeerReports, reports_from

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from pyalluxio.cli.cluster.process_status import problem_lines
 from pyalluxio.cli.reports import info_doctor
-from pyalluxio.client.problems import ERROR, WARNING, Problem, reported
-from pyalluxio.client.quorum import QuorumView
+from pyalluxio.client.admin.problems import ERROR, WARNING, Problem, reported
+from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.client.retry import RetryPolicy
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotFound, Unavailable
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb

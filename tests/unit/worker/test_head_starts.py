@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.block_writer import ufs_file_command
+from pyalluxio.client.write.block_writer import ufs_file_command
 from pyalluxio.errors import InvalidArgument, NotFound
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_link_pb2 as pb

@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.known_masters import ClusterInfo, StandsBy
-from pyalluxio.client.leader import LeaderFinder
-from pyalluxio.client.retry import RetryPolicy
+from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.errors import NotLeader, Unavailable
 from pyalluxio.processes.worker import _reported_masters, _same_master
 from pyalluxio.wire.channel import ChannelOptions

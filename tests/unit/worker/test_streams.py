@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.block_reader import ReadRange, UfsBlock
-from pyalluxio.client.block_writer import RemoteWriter, WriteLimits, put_file
-from pyalluxio.client.small_range import SmallRange
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
+from pyalluxio.client.read.small_range import SmallRange
+from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, put_file
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,

@@ -12,7 +12,7 @@ from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
 
 if TYPE_CHECKING:
-    from pyalluxio.client.quorum import QuorumView
+    from pyalluxio.client.admin.quorum import QuorumView
     from pyalluxio.conf import Configuration
 
 
@@ -57,7 +57,7 @@ def check_members(invocation: Invocation) -> None:
     Example:
       alluxio init check-members -Dalluxio.master.embedded.journal.addresses=h1:19200,h2:19200,h3:19200
     """
-    from pyalluxio.client.quorum import address_of
+    from pyalluxio.client.admin.quorum import address_of
     from pyalluxio.conf.addresses import journal_addresses
 
     try:
@@ -81,8 +81,8 @@ def check_members(invocation: Invocation) -> None:
 
 
 async def _view(conf: Configuration) -> QuorumView:
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.quorum import QuorumAdministration
+    from pyalluxio.client.admin.quorum import QuorumAdministration
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.conf.addresses import master_rpc_addresses
 
     quorum = QuorumAdministration(master_rpc_addresses(conf), channel_options(conf))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pyalluxio.cli.forms import printable
 from pyalluxio.cli.master_calls import problems_at
-from pyalluxio.client.problems import Problem, merged
+from pyalluxio.client.admin.problems import Problem, merged
 from pyalluxio.errors import ConfigurationError
 
 if TYPE_CHECKING:
@@ -57,8 +57,8 @@ async def _standing(
     address: str, conf: Configuration, wait_s: float = LEADER_WAIT_S
 ) -> tuple[str | None, str | None, str | None]:
     """Return what the master at `address` reports: its role, its journal's address, why it does not do its part."""
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.quorum import QuorumAdministration, leader_of, leads, serves
+    from pyalluxio.client.admin.quorum import QuorumAdministration, leader_of, leads, serves
+    from pyalluxio.client.masters.connection import channel_options
 
     quorum = QuorumAdministration([address], channel_options(conf))
     ends_s = time.monotonic() + wait_s

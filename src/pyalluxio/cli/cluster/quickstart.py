@@ -77,9 +77,9 @@ def quickstart(invocation: Invocation, folder: Path) -> int:
 
 async def try_failover(configuration: conf.Configuration, cluster: local_cluster.LocalCluster) -> failover_trial.Trial:
     """Kill the leading master of a cluster under a writing client."""
-    from pyalluxio.client.connection import channel_options
     from pyalluxio.client.file_system import AsyncFileSystem
-    from pyalluxio.client.leader import LeaderFinder
+    from pyalluxio.client.masters.connection import channel_options
+    from pyalluxio.client.masters.leader import LeaderFinder
 
     of_address = {member.address("rpc"): cluster.process_of(member) for member in cluster.masters}
     finder = LeaderFinder.of(configuration, list(of_address), channel_options(configuration))

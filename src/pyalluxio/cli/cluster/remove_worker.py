@@ -62,7 +62,7 @@ def remove_worker(
 
 
 async def _remove(invocation: Invocation, names: Sequence[str], timeout_s: float, disable: bool) -> int:
-    from pyalluxio.client.workers import SILENT_S, WorkerAdministration, what_keeps
+    from pyalluxio.client.admin.workers import SILENT_S, WorkerAdministration, what_keeps
 
     client = master_client(invocation)
     try:
@@ -113,7 +113,7 @@ def enable_worker(invocation: Invocation, names: tuple[str, ...], more: str | No
 
 
 async def _enable(invocation: Invocation, names: Sequence[str]) -> None:
-    from pyalluxio.client.workers import WorkerAdministration
+    from pyalluxio.client.admin.workers import WorkerAdministration
 
     client = master_client(invocation)
     try:

@@ -44,8 +44,8 @@ class Answers(NamedTuple):
 
 async def all_running(conf: Configuration) -> list[Running]:
     """Return the masters of the configuration, then the workers that the leader knows as live."""
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.quorum import QuorumAdministration
+    from pyalluxio.client.admin.quorum import QuorumAdministration
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.conf.addresses import master_rpc_addresses
 
     quorum = QuorumAdministration(master_rpc_addresses(conf), channel_options(conf))
@@ -62,7 +62,7 @@ async def all_running(conf: Configuration) -> list[Running]:
 
 
 async def _workers(conf: Configuration, leader: str) -> list[Running]:
-    from pyalluxio.client.connection import channel_options
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.processes import host_files
     from pyalluxio.wire.channel import Channel
     from pyalluxio.wire.gen import block_master_pb2 as pb
@@ -119,7 +119,7 @@ async def ask_each(
     conf: Configuration, processes: Sequence[Running], question: Callable[[Running, Channel], Awaitable[Any]]
 ) -> Answers:
     """Ask several at a time; the failure of one does not affect the rest."""
-    from pyalluxio.client.connection import channel_options
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.wire.channel import Channel
 
     answers = Answers([], [])

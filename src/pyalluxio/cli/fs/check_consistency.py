@@ -19,7 +19,7 @@ from pyalluxio.errors import AlluxioError, raise_all
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
-    from pyalluxio.client.consistency_walk import ConsistencyWalk
+    from pyalluxio.client.admin.consistency_walk import ConsistencyWalk
     from pyalluxio.client.file_system import AsyncFileSystem
 
 # The paths to repair are kept in a file once there are more.
@@ -52,7 +52,7 @@ def command(invocation: Invocation, words: tuple[str, ...], repairs: bool, threa
     count = threads or 2 * len(os.sched_getaffinity(0))
 
     async def work(fs: AsyncFileSystem) -> None:
-        from pyalluxio.client.consistency_walk import ConsistencyWalk
+        from pyalluxio.client.admin.consistency_walk import ConsistencyWalk
 
         async def one(path: str) -> None:
             walk = ConsistencyWalk(fs)

@@ -12,12 +12,12 @@ import click
 
 from pyalluxio.cli.forms import TEXT, printable, show
 from pyalluxio.cli.progress_bar import Amount, progress_bar
-from pyalluxio.client.local_names import readable
+from pyalluxio.client.copy.local_names import readable
 from pyalluxio.errors import AlluxioError
 
 if TYPE_CHECKING:
-    from pyalluxio.client.copy_items import Items
-    from pyalluxio.client.copy_plan import Plan
+    from pyalluxio.client.copy.copy_items import Items
+    from pyalluxio.client.copy.copy_plan import Plan
 
 
 def report(line: str) -> None:

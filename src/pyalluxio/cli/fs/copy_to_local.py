@@ -32,9 +32,9 @@ def command(invocation: Invocation, words: tuple[str, ...], threads: int | None,
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.copy_output import progress, report
-        from pyalluxio.client.copy_plan import Plan
-        from pyalluxio.client.copying import Copier
-        from pyalluxio.client.local_names import local_path
+        from pyalluxio.client.copy.copy_plan import Plan
+        from pyalluxio.client.copy.copying import Copier
+        from pyalluxio.client.copy.local_names import local_path
 
         plan = Plan(fs, is_literal=is_literal(), report=report)
         await plan.to_local(words[0], local_path(words[1]))

@@ -17,7 +17,7 @@ from pyalluxio.cli.fs.support import (
     recursive_option,
     run,
 )
-from pyalluxio.client.local_names import LOCAL_SCHEME
+from pyalluxio.client.copy.local_names import LOCAL_SCHEME
 from pyalluxio.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -56,9 +56,9 @@ def command(
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.copy_output import copied, progress, report_of
-        from pyalluxio.client.copy_plan import Plan
-        from pyalluxio.client.copying import Copier
-        from pyalluxio.client.local_names import local_path
+        from pyalluxio.client.copy.copy_plan import Plan
+        from pyalluxio.client.copy.copying import Copier
+        from pyalluxio.client.copy.local_names import local_path
 
         report = report_of(form)
         copier = Copier(fs, threads, buffer_bytes, preserve, report=report, progress=progress)

@@ -15,8 +15,8 @@ from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
-    from pyalluxio.client.master_client import MasterClient
-    from pyalluxio.client.workers import KnownWorker
+    from pyalluxio.client.admin.workers import KnownWorker
+    from pyalluxio.client.masters.master_client import MasterClient
 
 TIMEOUT_S = 3600.0
 LOOK_INTERVAL_S = 1.0
@@ -38,7 +38,7 @@ def command(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
     arity(words, 1, 1)
 
     async def work(client: MasterClient) -> None:
-        from pyalluxio.client.workers import WorkerAdministration
+        from pyalluxio.client.admin.workers import WorkerAdministration
 
         administration = WorkerAdministration(client)
         known = await administration.workers()
@@ -72,7 +72,7 @@ def command(invocation: Invocation, words: tuple[str, ...], form: str) -> int:
 async def _freed(invocation: Invocation, client: MasterClient, worker: KnownWorker) -> Any:
     """Let a worker free its blocks, and return its answer; show on a terminal how much it still has."""
     from pyalluxio.cli.fs.progress_line import progress_line
-    from pyalluxio.client.connection import channel_options
+    from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.wire.channel import Channel
     from pyalluxio.wire.gen import block_worker_pb2 as pb
     from pyalluxio.wire.methods import method

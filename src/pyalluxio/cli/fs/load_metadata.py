@@ -80,7 +80,7 @@ def command(
 
     async def work(fs: AsyncFileSystem) -> None:
         from pyalluxio.cli.fs.progress_line import progress_line
-        from pyalluxio.client.metadata_walk import MetadataWalk
+        from pyalluxio.client.admin.metadata_walk import MetadataWalk
 
         async def one(path: str) -> None:
             walk, began_s, failure = MetadataWalk(fs, compares=compares), time.monotonic(), None

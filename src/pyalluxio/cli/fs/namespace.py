@@ -74,8 +74,8 @@ def mv(invocation: Invocation, words: tuple[str, ...], threads: int | None, form
     async def work(fs: AsyncFileSystem) -> None:
         if threads is not None:
             from pyalluxio.cli.fs.copy_output import progress, report_of
-            from pyalluxio.client import moving
-            from pyalluxio.client.copying import Copier
+            from pyalluxio.client.copy import moving
+            from pyalluxio.client.copy.copying import Copier
 
             if await moving.is_other_mount(fs, source, target):
                 copier = Copier(

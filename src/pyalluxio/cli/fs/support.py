@@ -75,7 +75,7 @@ def run(
     async def main() -> int:
         from pyalluxio.cli import master_calls
         from pyalluxio.client.file_system import AsyncFileSystem, authority_of
-        from pyalluxio.client.outage import Outage
+        from pyalluxio.client.masters.outage import Outage
         from pyalluxio.conf.addresses import master_rpc_addresses
 
         configuration = invocation.configuration("client")

@@ -16,7 +16,7 @@ from pyalluxio.wire.gen import fscommon_pb2
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
 POLL_S = 0.2

@@ -10,7 +10,7 @@ from pyalluxio.cli.progress_bar import counted
 from pyalluxio.errors import AlluxioError, Unknown
 
 if TYPE_CHECKING:
-    from pyalluxio.client.jobs import FailedFile, Job, Outcome, Progress
+    from pyalluxio.client.admin.jobs import FailedFile, Job, Outcome, Progress
 
 DESCRIPTION_CHARACTERS_MAX = 200
 FAILURES_PRINTED_MAX = 20

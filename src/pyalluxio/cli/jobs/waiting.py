@@ -15,7 +15,7 @@ from pyalluxio.cli.progress_bar import Amount, counted, progress_bar
 from pyalluxio.errors import AlluxioError, Unknown, raise_all
 
 if TYPE_CHECKING:
-    from pyalluxio.client.jobs import Jobs, Outcome, Progress
+    from pyalluxio.client.admin.jobs import Jobs, Outcome, Progress
     from pyalluxio.wire.job_configs import JobConfig
 
 # Masters limit the number of jobs.

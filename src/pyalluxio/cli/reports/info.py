@@ -60,9 +60,9 @@ def version(form: str, revision: str | None) -> None:
 
 async def _ask_for_leader(invocation: Invocation) -> tuple[str | None, tuple[str, ...]]:
     from pyalluxio.cli.master_calls import masters_at
-    from pyalluxio.client.connection import channel_options
-    from pyalluxio.client.leader import version_probe
-    from pyalluxio.client.quorum import why_no_master_serves
+    from pyalluxio.client.admin.quorum import why_no_master_serves
+    from pyalluxio.client.masters.connection import channel_options
+    from pyalluxio.client.masters.leader import version_probe
 
     client = master_client(invocation)
     configuration = invocation.configuration()

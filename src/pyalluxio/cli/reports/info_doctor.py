@@ -13,11 +13,11 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.master_calls import master_client, problems_at, reported
 from pyalluxio.cli.reports import report_configuration as words
-from pyalluxio.client.problems import ERROR, Problem
+from pyalluxio.client.admin.problems import ERROR, Problem
 from pyalluxio.errors import AlluxioError
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 CATEGORIES = ("all", "problems", "configuration", "storage")
 NO_PROBLEMS = "The masters report no problems."

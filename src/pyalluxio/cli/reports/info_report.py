@@ -15,7 +15,7 @@ from pyalluxio.cli.master_calls import ask
 from pyalluxio.cli.reports import report as reports
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 CATEGORIES = ("summary", "capacity", "metrics", "ufs", "jobservice", "proxy")
 

@@ -14,7 +14,7 @@ from pyalluxio.cli.master_calls import ask
 from pyalluxio.cli.reports.info_report import worker_infos
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 
 @click.command(context_settings=HELP_NAMES)

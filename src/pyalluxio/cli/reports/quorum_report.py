@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pyalluxio.client.quorum import QuorumView
+    from pyalluxio.client.admin.quorum import QuorumView
 
 UNKNOWN = "UNKNOWN"
 # An answer without our fields comes from an official master.
@@ -18,7 +18,7 @@ def content(domain: str, view: QuorumView) -> dict[str, Any]:
     `leader` is "" without a leader; then `reason` says why. Otherwise it has the problems of members. Unknown numbers
     are None.
     """
-    from pyalluxio.client.quorum import is_member, leader_of, why_no_leader
+    from pyalluxio.client.admin.quorum import is_member, leader_of, why_no_leader
 
     leader = view.of_leader
     best = leader if leader is not None else view.best
@@ -42,7 +42,7 @@ def _complaints(view: QuorumView) -> str:
 
 
 def _member(row: Any, view: QuorumView) -> dict[str, Any]:
-    from pyalluxio.client.quorum import address_of, is_recovering
+    from pyalluxio.client.admin.quorum import address_of, is_recovering
 
     address = address_of(row)
     # The leader knows which members respond. Without one, a member that just answered is available, whatever others

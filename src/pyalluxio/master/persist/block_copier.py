@@ -9,7 +9,7 @@ import random
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from pyalluxio.client.block_reader import ReadRange, RemoteBlockReader
+from pyalluxio.client.read.block_reader import ReadRange, RemoteBlockReader
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, UfsError
 from pyalluxio.master.namespace.under_storages import UnderStorages
 from pyalluxio.master.persist.persistence import OwnTask

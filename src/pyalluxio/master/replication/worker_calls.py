@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from pyalluxio.client.block_fetches import BlockFetches
+from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Status, UfsError
 from pyalluxio.master.jobs.load_calls import LoadCalls
 from pyalluxio.master.jobs.load_job import Block

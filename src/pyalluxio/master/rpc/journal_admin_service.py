@@ -16,7 +16,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
-from pyalluxio.client.problems import Problem
+from pyalluxio.client.admin.problems import Problem
 from pyalluxio.errors import (
     AlluxioError,
     FailedPrecondition,

@@ -10,8 +10,8 @@ from urllib.parse import quote
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_reader import AsyncFileReader, check_readable
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.read.file_reader import AsyncFileReader, check_readable
 from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument
 from pyalluxio.proxy import file_content

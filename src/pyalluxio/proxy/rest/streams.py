@@ -10,9 +10,9 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from pyalluxio.client.file_reader import AsyncFileReader
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Internal, ResourceExhausted
 from pyalluxio.proxy.file_content import PIECE_BYTES
 from pyalluxio.proxy.users import Users

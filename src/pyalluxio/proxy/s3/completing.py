@@ -16,9 +16,9 @@ from itertools import pairwise
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from pyalluxio.client import block_links
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.write import block_links
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal

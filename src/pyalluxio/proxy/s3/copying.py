@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from contextlib import aclosing
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_writer import AsyncFileWriter
+from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import form_decoded

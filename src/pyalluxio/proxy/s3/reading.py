@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.file_reader import FileReplaced
+from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal

@@ -20,11 +20,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from pyalluxio.client import block_links
-from pyalluxio.client.block_links import HeadStart
 from pyalluxio.client.file_info import FileInfo, WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
+from pyalluxio.client.write import block_links
+from pyalluxio.client.write.block_links import HeadStart
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, HEADERS, TAGS

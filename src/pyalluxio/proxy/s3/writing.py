@@ -10,8 +10,8 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.file_writer import AsyncFileWriter
-from pyalluxio.client.whole_file import write_whole
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlreadyExists, DirectoryExists, NotDirectory, NotFound
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import replace
 
-from pyalluxio.client.problems import Problem
+from pyalluxio.client.admin.problems import Problem
 from pyalluxio.web.master_facts import MasterFacts
 from pyalluxio.web.views import words
 from pyalluxio.web.views.activity import Chart, LeaderRow, charts, leaders

@@ -1,6 +1,6 @@
 """Decides which problems a cluster has, and what to do about them.
 
-`info doctor`, `process status` and the overview all show this list (`client/problems.py`). To add a problem, put what
+`info doctor`, `process status` and the overview all show this list (`client/admin/problems.py`). To add a problem, put what
 it depends on into `MasterFacts`, and yield it from one of the rules below, with a new kind. Its text appears on other
 hosts, so it names servers by their addresses. `docs/operate/watching.md` lists the kinds.
 """
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pyalluxio.client.problems import ERROR, NO_LEADER, WARNING, Problem, merged
+from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem, merged
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker, WorkerState

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from pyalluxio.client.leader import NoLeader, is_unreachable
+from pyalluxio.client.masters.leader import NoLeader, is_unreachable
 from pyalluxio.errors import (
     AlluxioError,
     DeadlineExceeded,

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple, Protocol
 
-from pyalluxio.client.block_reader import INLINE_BYTES_MAX, WORKER
+from pyalluxio.client.read.block_reader import INLINE_BYTES_MAX, WORKER
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from pyalluxio.client.jobs import Jobs
+from pyalluxio.client.admin.jobs import Jobs
 
 P = ParamSpec("P")
 R = TypeVar("R")

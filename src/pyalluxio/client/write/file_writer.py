@@ -26,9 +26,14 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from pyalluxio.client import block_links
 from pyalluxio.client import options as request_options
-from pyalluxio.client.block_writer import (
+from pyalluxio.client.context import Context
+from pyalluxio.client.file_info import BlockInfo, WorkerAddress
+from pyalluxio.client.masters.retry import RESTARTING
+from pyalluxio.client.policy import Policy, worker_for_block
+from pyalluxio.client.tracebacks import end_at_caller
+from pyalluxio.client.write import block_links
+from pyalluxio.client.write.block_writer import (
     BlockWriter,
     LocalBlockWriter,
     RemoteWriter,
@@ -39,13 +44,8 @@ from pyalluxio.client.block_writer import (
     put_file,
     ufs_file_command,
 )
-from pyalluxio.client.context import Context
-from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
-from pyalluxio.client.file_info import BlockInfo, WorkerAddress
-from pyalluxio.client.new_file import NewFile
-from pyalluxio.client.policy import Policy, worker_for_block
-from pyalluxio.client.retry import RESTARTING
-from pyalluxio.client.tracebacks import end_at_caller
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
+from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,

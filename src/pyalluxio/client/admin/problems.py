@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from pyalluxio.client.quorum import QuorumView
+    from pyalluxio.client.admin.quorum import QuorumView
 
 # An error loses data or fails calls now. A warning needs attention, but the cluster does its work.
 ERROR, WARNING = "error", "warning"

@@ -15,7 +15,7 @@ from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
 
 SERVICE = "alluxio.grpc.block.BlockMasterClientService"
 

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.block_reader import WORKER, UfsBlock
+from pyalluxio.client.read.block_reader import WORKER, UfsBlock
 from pyalluxio.errors import AlluxioError, FailedPrecondition, ResourceExhausted
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from pyalluxio.client import options
-from pyalluxio.client.retry import RETRYABLE
+from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.path import is_temporary
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.client.options import Defaults
 
 log = logging.getLogger(__name__)

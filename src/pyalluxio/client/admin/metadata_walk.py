@@ -14,7 +14,7 @@ from pyalluxio.client import options
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, Unavailable, raise_all
 
 if TYPE_CHECKING:
-    from pyalluxio.client.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.client.path_calls import PathCalls
     from pyalluxio.conf import Configuration
 

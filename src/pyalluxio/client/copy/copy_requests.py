@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any
 
-from pyalluxio.client.batch_copy import Batch, Order, Wanted
+from pyalluxio.client.copy.batch_copy import Batch, Order, Wanted
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.conf import Configuration
 from pyalluxio.wire.gen import copy_pb2 as pb

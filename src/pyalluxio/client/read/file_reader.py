@@ -16,20 +16,20 @@ from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import Any, TypeVar
 
-from pyalluxio.client.block_reader import (
+from pyalluxio.client.context import Context
+from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
+from pyalluxio.client.masters.retry import Retry
+from pyalluxio.client.options import get_status
+from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
+from pyalluxio.client.read.block_reader import (
     INLINE_BYTES_MAX,
     LocalBlockReader,
     ReadRange,
     RemoteBlockReader,
     UfsBlock,
 )
-from pyalluxio.client.context import Context
-from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
-from pyalluxio.client.new_bytes import blank, writable_view
-from pyalluxio.client.options import get_status
-from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
-from pyalluxio.client.retry import Retry
-from pyalluxio.client.small_range import SmallRange
+from pyalluxio.client.read.new_bytes import blank, writable_view
+from pyalluxio.client.read.small_range import SmallRange
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlluxioError,
@@ -760,7 +760,7 @@ class AsyncFileReader:
         self._context.in_background(self._cache(target, source.address, block))
 
     async def _cache(self, target: WorkerAddress, source: WorkerAddress, block: BlockInfo) -> None:
-        from pyalluxio.client.block_reader import WORKER
+        from pyalluxio.client.read.block_reader import WORKER
         from pyalluxio.wire.gen import block_worker_pb2
         from pyalluxio.wire.methods import method
 

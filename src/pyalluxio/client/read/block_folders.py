@@ -16,7 +16,7 @@ import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.block_reader import WORKER, LocalBlockReader
+from pyalluxio.client.read.block_reader import WORKER, LocalBlockReader
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method

@@ -9,9 +9,9 @@ import random
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from pyalluxio.client import local_loading
-from pyalluxio.client.block_reader import WORKER
-from pyalluxio.client.block_writer import RemoteWriter, WriteLimits, ufs_file_command
+from pyalluxio.client.admin import local_loading
+from pyalluxio.client.read.block_reader import WORKER
+from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition, InvalidArgument, WorkerNotFound
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.job_configs import JobConfig, MoveConfig, NoopPlanConfig, PersistConfig, SetReplicaConfig

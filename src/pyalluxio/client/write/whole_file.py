@@ -15,7 +15,7 @@ from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_writer import AsyncFileWriter
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
 
 log = logging.getLogger(__name__)
 

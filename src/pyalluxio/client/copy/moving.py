@@ -12,12 +12,12 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from pyalluxio import path as paths
-from pyalluxio.client.copy_plan import Plan
+from pyalluxio.client.copy.copy_plan import Plan
 from pyalluxio.errors import AlluxioError, FailedPrecondition, FileAlreadyExists, InvalidPath, NotFound
 
 if TYPE_CHECKING:
-    from pyalluxio.client.copy_items import Items
-    from pyalluxio.client.copying import Copier
+    from pyalluxio.client.copy.copy_items import Items
+    from pyalluxio.client.copy.copying import Copier
     from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.file_system import AsyncFileSystem
 

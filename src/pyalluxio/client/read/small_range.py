@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyalluxio.client.block_reader import ReadRange
+from pyalluxio.client.read.block_reader import ReadRange
 from pyalluxio.errors import Cancelled, OutOfRange, Unavailable
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.methods import method

@@ -15,11 +15,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import file_info as info
-from pyalluxio.client.leader import META_MASTER, LeaderFinder, is_unreachable
-from pyalluxio.client.listed_files import ListedFiles
-from pyalluxio.client.outage import Outage, Search
+from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
+from pyalluxio.client.masters.outage import Outage, Search
+from pyalluxio.client.masters.retry import Retry, RetryPolicy
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.retry import Retry, RetryPolicy
+from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb

@@ -17,7 +17,7 @@ import random
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.known_masters import MASTERS_MAX, ClusterInfo, KnownMasters, StandsBy
+from pyalluxio.client.masters.known_masters import MASTERS_MAX, ClusterInfo, KnownMasters, StandsBy
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Status, TlsRefused, Unavailable
 

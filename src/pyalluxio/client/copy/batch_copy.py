@@ -18,8 +18,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.client.copying import Advance, copy_content, take_over
-from pyalluxio.client.moving import delete_directories
+from pyalluxio.client.copy.copying import Advance, copy_content, take_over
+from pyalluxio.client.copy.moving import delete_directories
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,

@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pyalluxio import path as paths
-from pyalluxio.client.copy_items import Item, Items
-from pyalluxio.client.copying import Copier, take_over
-from pyalluxio.client.local_names import local_uri, readable, refused
+from pyalluxio.client.copy.copy_items import Item, Items
+from pyalluxio.client.copy.copying import Copier, take_over
+from pyalluxio.client.copy.local_names import local_uri, readable, refused
 from pyalluxio.client.wildcards import WILDCARD, component_pattern, expand
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidArgument, InvalidPath, NotFound
 

@@ -14,16 +14,16 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pyalluxio.client.copy_items import Item, Items
-from pyalluxio.client.local_names import LOCAL_SCHEME, local_path, refused, unfinished_name
+from pyalluxio.client.copy.copy_items import Item, Items
+from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused, unfinished_name
 from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidFileSize, raise_all
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_reader import AsyncFileReader
-    from pyalluxio.client.file_writer import AsyncFileWriter
     from pyalluxio.client.path_calls import PathCalls
     from pyalluxio.client.policy import Policy
+    from pyalluxio.client.read.file_reader import AsyncFileReader
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
 
 BUFFER_BYTES = 8 << 20
 # Small files mostly wait for commits, which they can share. Large ones each need a buffer, and space on a worker.
@@ -102,7 +102,7 @@ class Copier:
             await self._between(item, advance)
 
     async def _upload(self, item: Item, advance: Advance) -> None:
-        from pyalluxio.client.whole_file import write_whole
+        from pyalluxio.client.write.whole_file import write_whole
 
         with local_path(item.source).open("rb", buffering=0) as file:
             copied_bytes = 0
@@ -209,7 +209,7 @@ async def copy_content(
 
     Raises:   AlreadyExists: the target.  InvalidFileSize: the source is shorter than its status says.
     """
-    from pyalluxio.client.whole_file import write_whole
+    from pyalluxio.client.write.whole_file import write_whole
 
     copied_bytes = 0
     written: set[int] = set()

@@ -20,17 +20,17 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar, overload
 
-from pyalluxio.client.blocking_files import BufferedFile, FileReader, FileWriter, TextFile, WritableFile
+from pyalluxio.client.blocking.blocking_files import BufferedFile, FileReader, FileWriter, TextFile, WritableFile
+from pyalluxio.client.blocking.open_mode import open_mode
+from pyalluxio.client.blocking.session import Session
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.open_mode import open_mode
 from pyalluxio.client.path_calls import StrPath
-from pyalluxio.client.session import Session
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.wire import grpc_after_fork
 
 if TYPE_CHECKING:
-    from pyalluxio.client.blocking_jobs import BlockingJobs
-    from pyalluxio.client.file_writer import AsyncFileWriter
+    from pyalluxio.client.blocking.blocking_jobs import BlockingJobs
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
     from pyalluxio.conf import Configuration
 
 P = ParamSpec("P")
@@ -213,7 +213,7 @@ class FileSystem:
     @property
     def jobs(self) -> BlockingJobs:
         """Jobs that copy, move and load files with the workers."""
-        from pyalluxio.client.blocking_jobs import BlockingJobs
+        from pyalluxio.client.blocking.blocking_jobs import BlockingJobs
 
         return BlockingJobs(self._core.jobs, self._run)
 

@@ -17,10 +17,10 @@ from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.client.leader import JOB_MASTER, is_unreachable
-from pyalluxio.client.listed_files import ListedFiles
-from pyalluxio.client.master_client import JOBS, MasterClient
-from pyalluxio.client.metadata_walk import sync_if_due
+from pyalluxio.client.admin.metadata_walk import sync_if_due
+from pyalluxio.client.masters.leader import JOB_MASTER, is_unreachable
+from pyalluxio.client.masters.master_client import JOBS, MasterClient
+from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError, Status, Unimplemented
 from pyalluxio.wire.gen import job_master_pb2 as pb
@@ -135,7 +135,7 @@ class Jobs:
         """Return the jobs of the cluster of `master`."""
 
         def job_masters() -> MasterClient:
-            from pyalluxio.client.connection import channel_options
+            from pyalluxio.client.masters.connection import channel_options
             from pyalluxio.conf.addresses import job_master_rpc_addresses
 
             # A URI may have named the masters, instead of the configuration.

@@ -5,17 +5,17 @@ from __future__ import annotations
 import io
 from typing import TYPE_CHECKING, Any, Self
 
-from pyalluxio.client.discard_on_error import DiscardOnError, OnClose
-from pyalluxio.client.new_bytes import blank, writable_view
-from pyalluxio.client.new_text import NewText
+from pyalluxio.client.blocking.new_text import NewText
+from pyalluxio.client.read.new_bytes import blank, writable_view
 from pyalluxio.client.tracebacks import cut, end_at_caller
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.errors import AlluxioError
 
 if TYPE_CHECKING:
+    from pyalluxio.client.blocking.session import Session
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_reader import AsyncFileReader
-    from pyalluxio.client.file_writer import AsyncFileWriter
-    from pyalluxio.client.session import Session
+    from pyalluxio.client.read.file_reader import AsyncFileReader
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
 
 READ_BUFFER_BYTES = 1 << 20
 WRITE_BUFFER_BYTES = 1 << 20

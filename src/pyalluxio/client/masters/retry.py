@@ -18,7 +18,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from pyalluxio.client.leader import NoLeader
+from pyalluxio.client.masters.leader import NoLeader
 from pyalluxio.errors import AlluxioError, Status, TlsRefused
 
 RETRYABLE = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.UNAUTHENTICATED, Status.UNIMPLEMENTED})

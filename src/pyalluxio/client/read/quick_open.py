@@ -8,12 +8,12 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.listed_files import FILES_MAX, ListedFiles, Moment
+from pyalluxio.client.read.listed_files import FILES_MAX, ListedFiles, Moment
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_reader import AsyncFileReader
+    from pyalluxio.client.read.file_reader import AsyncFileReader
 
 
 class QuickOpen:
@@ -95,7 +95,7 @@ class QuickOpen:
 
     def open(self, path: str, read_type: str, began_s: float | None = None) -> AsyncFileReader | None:
         """Return a file that was just listed if all of it is on this host; else None, and the master must be asked."""
-        from pyalluxio.client.file_reader import AsyncFileReader
+        from pyalluxio.client.read.file_reader import AsyncFileReader
 
         if not len(self._listed):
             return None

@@ -1,0 +1,1 @@
+"""Copying and moving files and trees, for commands, jobs, fsspec and the proxy."""

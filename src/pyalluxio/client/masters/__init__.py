@@ -1,0 +1,1 @@
+"""Finding the leading master and calling it, with the retries that bridge a fail-over."""

@@ -1,0 +1,1 @@
+"""Reading files: where their blocks are, and getting the bytes."""
