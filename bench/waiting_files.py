@@ -55,7 +55,7 @@ from pyalluxio.wire.gen import block_master_pb2 as blocks_pb  # noqa: E402
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb  # noqa: E402
 from pyalluxio.wire.handlers import Call  # noqa: E402
 from pyalluxio.wire.sasl import Identity  # noqa: E402
-from pyalluxio.worker.pins import PinList  # noqa: E402
+from pyalluxio.worker.masters.pins import PinList  # noqa: E402
 
 FOLDER_FILES = 10_000
 BATCH_FILES = 50_000

@@ -34,7 +34,7 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.frames import write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.worker.stream_calls import SERVICE
+from pyalluxio.worker.rpc.stream_calls import SERVICE
 
 MB = 1 << 20
 BLOCK_BYTES = 64 * MB

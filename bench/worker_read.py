@@ -31,18 +31,18 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import ASYNCIO, Server
-from pyalluxio.worker.cache_requests import CacheRequests
-from pyalluxio.worker.known_files import KnownFile, KnownFiles
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.read_stream import ReadStreams
-from pyalluxio.worker.service import SERVICE, BlockWorkerService
-from pyalluxio.worker.short_circuit import ShortCircuit
+from pyalluxio.worker.rpc.cache_requests import CacheRequests
+from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.rpc.service import SERVICE, BlockWorkerService
+from pyalluxio.worker.rpc.short_circuit import ShortCircuit
+from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
-from pyalluxio.worker.ufs_blocks import UfsBlocks
-from pyalluxio.worker.ufs_mounts import MountInfo, UfsMounts
-from pyalluxio.worker.write_stream import WriteStreams
+from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 
 READ = method(SERVICE, "ReadBlock")
 WRITE = method(SERVICE, "WriteBlock")

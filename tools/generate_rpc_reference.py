@@ -26,8 +26,8 @@ from pyalluxio.master.rpc import (  # noqa: E402
 from pyalluxio.processes import process_service  # noqa: E402
 from pyalluxio.wire import sasl_service, version_service  # noqa: E402
 from pyalluxio.wire.methods import SERVICES, methods_of  # noqa: E402
-from pyalluxio.worker import copy_service  # noqa: E402
-from pyalluxio.worker import service as worker_service  # noqa: E402
+from pyalluxio.worker.rpc import copy_service  # noqa: E402
+from pyalluxio.worker.rpc import service as worker_service  # noqa: E402
 
 PAGE = ROOT / "docs" / "reference" / "rpcs.md"
 

@@ -17,10 +17,10 @@ from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, common_pb2
 from pyalluxio.wire.methods import Method, method
-from pyalluxio.worker import heartbeat
-from pyalluxio.worker.master_link import BLOCK_CLIENTS, MasterLink
+from pyalluxio.worker.masters import heartbeat
+from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, MasterLink
+from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.reporting import Reporting
 from tests.peer import official
 from tests.unit.worker.test_reports import QUICK, in_background, open_blocks, put, reported
 from tests.waiting import until

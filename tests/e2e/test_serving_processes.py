@@ -23,7 +23,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.tls import Tls
-from pyalluxio.worker.service import SERVICE
+from pyalluxio.worker.rpc.service import SERVICE
 from tests.certificates import Authority
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, PROCESSES, Cluster, ServerProcess

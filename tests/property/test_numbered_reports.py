@@ -19,9 +19,9 @@ from pyalluxio.errors import NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.master.blocks.workers import REGISTRATION_PAUSE_MS
 from pyalluxio.wire.gen import block_master_pb2 as pb
-from pyalluxio.worker.heartbeat import MasterReporter, ReportSettings
+from pyalluxio.worker.masters.heartbeat import MasterReporter, ReportSettings
+from pyalluxio.worker.masters.report_calls import ReportCalls
 from pyalluxio.worker.metrics import BYTES_READ_REMOTE, WorkerMetrics
-from pyalluxio.worker.report_calls import ReportCalls
 from pyalluxio.worker.store import BlockStore, DirectorySpec
 
 BLOCKS = st.integers(0, 4)

@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio import __version__, conf
 from pyalluxio.conf import validate
-from pyalluxio.worker.tier_config import tier_directories
+from pyalluxio.worker.disk.tier_config import tier_directories
 from tests.configuration import ImaginedMachine
 from tests.peer import helm
 from tests.peer.helm import ROOT_UFS, Manifest, Refused

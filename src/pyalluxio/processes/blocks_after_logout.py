@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 
 from pyalluxio.conf import Configuration
-from pyalluxio.worker.tier_config import tier_directories
+from pyalluxio.worker.disk.tier_config import tier_directories
 
 SHARED_MEMORY = "/dev/shm/"
 SYSTEM_ID_MAX = 999

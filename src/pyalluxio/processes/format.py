@@ -18,7 +18,7 @@ from pyalluxio.errors import ConfigurationError, FailedPrecondition
 from pyalluxio.journal.disk.format import format_journal, is_formatted, refuse_in_use
 from pyalluxio.processes.local_process import LocalProcess, make_folder
 from pyalluxio.processes.memory_folder import refuse_foreign
-from pyalluxio.worker.blocks import IDENTITY_FILE, is_in_use
+from pyalluxio.worker.disk.blocks import IDENTITY_FILE, is_in_use
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

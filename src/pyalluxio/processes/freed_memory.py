@@ -7,7 +7,7 @@ import ctypes
 import os
 import time
 
-from pyalluxio.worker.disk import in_own_thread
+from pyalluxio.worker.disk.disk import in_own_thread
 
 # M_TRIM_THRESHOLD, M_TOP_PAD, M_MMAP_THRESHOLD (32 MB is its maximum), M_ARENA_MAX of <malloc.h>. Only the first
 # arena can be given back completely.

@@ -24,7 +24,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes import handover, ready
 from pyalluxio.processes.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.worker.disk import in_own_thread
+from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.upkeep import Keeper

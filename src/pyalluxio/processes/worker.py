@@ -52,31 +52,31 @@ from pyalluxio.wire.server import Server
 from pyalluxio.wire.tls import Tls
 from pyalluxio.wire.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.version_service import ServiceVersionService
-from pyalluxio.worker import copy_service
-from pyalluxio.worker.block_lengths import LengthCheck, lengths_of, many_lengths_of
-from pyalluxio.worker.cache_requests import CacheRequests
-from pyalluxio.worker.copy_service import CopyService
-from pyalluxio.worker.disk import in_own_thread
-from pyalluxio.worker.heartbeat import ReportSettings
-from pyalluxio.worker.identity import Identity, Membership
-from pyalluxio.worker.known_files import KnownFiles
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.lowered_quota import settle
-from pyalluxio.worker.master_link import MasterLink
+from pyalluxio.worker.disk.disk import in_own_thread
+from pyalluxio.worker.disk.identity import Identity, Membership
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.storage_check import StorageCheck
+from pyalluxio.worker.disk.tier_config import permissions, tier_directories
+from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
+from pyalluxio.worker.masters.heartbeat import ReportSettings
+from pyalluxio.worker.masters.lowered_quota import settle
+from pyalluxio.worker.masters.master_link import MasterLink
+from pyalluxio.worker.masters.persist import Persister
+from pyalluxio.worker.masters.pins import PinList
+from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.persist import Persister
-from pyalluxio.worker.pins import PinList
-from pyalluxio.worker.read_stream import ReadStreams
-from pyalluxio.worker.reporting import Reporting
-from pyalluxio.worker.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.rpc import copy_service
+from pyalluxio.worker.rpc.cache_requests import CacheRequests
+from pyalluxio.worker.rpc.copy_service import CopyService
+from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.rpc.short_circuit import ShortCircuit
+from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.lending import Lender
-from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.status import WorkerStatus
-from pyalluxio.worker.storage_check import StorageCheck
-from pyalluxio.worker.tier_config import permissions, tier_directories
-from pyalluxio.worker.ufs_blocks import UfsBlocks
-from pyalluxio.worker.ufs_mounts import UfsMounts
-from pyalluxio.worker.write_stream import WriteStreams
+from pyalluxio.worker.ufs.known_files import KnownFiles
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
 

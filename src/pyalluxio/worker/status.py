@@ -9,9 +9,9 @@ from msgspec import Struct, field
 
 from pyalluxio.conf.masked import masked
 from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.metrics import ALWAYS_REPORTED, WorkerMetrics
-from pyalluxio.worker.reporting import Reporting
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

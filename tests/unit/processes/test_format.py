@@ -17,7 +17,7 @@ from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.processes import format as formatting
 from pyalluxio.processes.local_process import LocalProcess
 from pyalluxio.raft.messages import Entry, EntryKind
-from pyalluxio.worker.blocks import BlockFiles
+from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.store import Location
 from tests.configuration import conf_of
 from tests.unit.processes.conftest import MakeProcess

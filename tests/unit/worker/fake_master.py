@@ -15,7 +15,7 @@ from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.server import GRPCIO, Server
-from pyalluxio.worker.master_link import BLOCK_CLIENTS, BLOCKS, FILES, MasterLink
+from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, BLOCKS, FILES, MasterLink
 
 
 class FakeMaster:

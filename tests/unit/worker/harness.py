@@ -18,21 +18,21 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import ASYNCIO, Server
-from pyalluxio.worker.cache_requests import CacheRequests
-from pyalluxio.worker.known_files import KnownFile, KnownFiles
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.read_stream import ReadStreams
-from pyalluxio.worker.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.rpc.cache_requests import CacheRequests
+from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
+from pyalluxio.worker.rpc.short_circuit import ShortCircuit
+from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
-from pyalluxio.worker.short_circuit import ShortCircuit
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
-from pyalluxio.worker.ufs_blocks import UfsBlocks
-from pyalluxio.worker.ufs_mounts import MountInfo, UfsMounts
-from pyalluxio.worker.write_stream import WriteStreams
+from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 
 MOUNT_ID = 1
 TASKS_MAX = 2  # blocks that are cached at the same time

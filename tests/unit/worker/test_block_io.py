@@ -11,8 +11,8 @@ import pytest
 
 from pyalluxio.errors import OutOfRange
 from pyalluxio.wire.frames import read_response
-from pyalluxio.worker.block_io import ReadFile
-from pyalluxio.worker.disk import Disk
+from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.disk.disk import Disk
 
 CHUNK = 1 << 17
 DATA = random.Random(1).randbytes(3 * CHUNK)

@@ -12,11 +12,11 @@ import pytest
 from pyalluxio.errors import NotFound, Unavailable
 from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.worker.block_lengths import LengthCheck, lengths_of, many_lengths_of
-from pyalluxio.worker.blocks import UNWRITTEN_S_MAX, FoundBlock, unwritten
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.blocks import UNWRITTEN_S_MAX, FoundBlock, unwritten
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
 from tests.unit.worker.fake_master import running_master
 from tests.unit.worker.harness import running_worker
 from tests.waiting import until

@@ -11,7 +11,7 @@ from pyalluxio.errors import InvariantViolated
 from pyalluxio.ids import block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.store import CommittedBlock
-from pyalluxio.worker.ufs_blocks import UfsBlockReader
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
 from tests.unit.worker.harness import MOUNT_ID, TASKS_MAX, WorkerUnderTest, running_worker
 from tests.waiting import until
 

@@ -12,7 +12,7 @@ from pyalluxio.errors import OutOfRange, Unavailable
 from pyalluxio.ids import block_id, file_id_of_block
 from pyalluxio.ufs import UfsReader
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.worker.known_files import KnownFile, KnownFiles
+from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
 from tests.unit.worker.harness import MOUNT_ID, NamesOfOneFile, WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(1, 1)

@@ -20,13 +20,13 @@ from pyalluxio.errors import ConfigurationError, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id_of_block
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
-from pyalluxio.worker.blocks import BlockFiles, is_in_use
-from pyalluxio.worker.identity import Identity
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.lowered_quota import ASKED_AT_ONCE, settle
-from pyalluxio.worker.storage_check import StorageCheck
+from pyalluxio.worker.disk.blocks import BlockFiles, is_in_use
+from pyalluxio.worker.disk.identity import Identity
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.storage_check import StorageCheck
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.masters.lowered_quota import ASKED_AT_ONCE, settle
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
 from tests.waiting import until
 
 WRITER = SessionId(5)

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import Unavailable
-from pyalluxio.worker import free_orders
-from pyalluxio.worker.free_orders import FreeOrders
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.masters import free_orders
+from pyalluxio.worker.masters.free_orders import FreeOrders
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.unit.worker.test_reports import A, B, C, open_blocks, put
 from tests.waiting import until

@@ -15,8 +15,8 @@ from pyalluxio.errors import InvalidArgument, NotFound
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.gen import block_link_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.worker import head_starts
-from pyalluxio.worker.service import BLOCK_LINKS
+from pyalluxio.worker.rpc.service import BLOCK_LINKS
+from pyalluxio.worker.ufs import head_starts
 from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.waiting import until
 

@@ -15,11 +15,11 @@ import pytest
 
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id
-from pyalluxio.worker.disk import TRANSFERS_MAX
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.storage_check import StorageCheck
+from pyalluxio.worker.disk.disk import TRANSFERS_MAX
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.storage_check import StorageCheck
+from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec, Location
-from pyalluxio.worker.tier_config import TierDirectory
 from tests.waiting import until
 
 WRITER = SessionId(5)
@@ -108,7 +108,7 @@ async def test_a_disk_that_does_not_answer_is_given_up(blocks: LocalBlocks, monk
         return pread(descriptor, length, offset)
 
     monkeypatch.setattr(os, "pread", hanging_pread)
-    monkeypatch.setattr("pyalluxio.worker.block_io.CACHED_BYTES_MAX", 0)
+    monkeypatch.setattr("pyalluxio.worker.disk.block_io.CACHED_BYTES_MAX", 0)
     reading = asyncio.create_task(reader.read(0, 200))
     await StorageCheck(blocks, answers_within_s=0.05).look_at(hung)
     with pytest.raises(Unavailable, match="has not answered for 0.05 s"):
@@ -173,8 +173,8 @@ def test_a_disk_that_hangs_at_the_start_costs_only_itself(tmp_path: Path, monkey
             answers.wait(PATIENCE_S)
         return scandir(path)
 
-    monkeypatch.setattr("pyalluxio.worker.blocks.PROGRESS_S", 3.0)
-    monkeypatch.setattr("pyalluxio.worker.blocks.os.scandir", hanging_scandir)
+    monkeypatch.setattr("pyalluxio.worker.disk.blocks.PROGRESS_S", 3.0)
+    monkeypatch.setattr("pyalluxio.worker.disk.blocks.os.scandir", hanging_scandir)
     blocks = LocalBlocks.open(directories, ".tmp_blocks", 1024)
     assert blocks.lost_storage == {"SSD": [directories[0].path]}
     assert [block.block_id for block in blocks.store.blocks()] == [B]

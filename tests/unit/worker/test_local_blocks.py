@@ -11,10 +11,10 @@ import pytest
 
 from pyalluxio.errors import BlockAlreadyExists, ConfigurationError, DeadlineExceeded, OutOfSpace
 from pyalluxio.ids import SessionId, block_id, file_id
-from pyalluxio.worker.identity import Identity
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.identity import Identity
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
 from tests.waiting import until
 
 WRITER = SessionId(0x1234ABCD)

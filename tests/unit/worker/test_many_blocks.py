@@ -20,14 +20,14 @@ from pyalluxio.ids import SessionId, block_id
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.methods import Method
-from pyalluxio.worker import heartbeat
-from pyalluxio.worker.blocks import BlockFiles
-from pyalluxio.worker.freeing import free_all
-from pyalluxio.worker.heartbeat import MasterReporter, ReportSettings
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.blocks import BlockFiles
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.storage_check import StorageCheck
+from pyalluxio.worker.masters import heartbeat
+from pyalluxio.worker.masters.heartbeat import MasterReporter, ReportSettings
+from pyalluxio.worker.masters.report_calls import ReportCalls
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.report_calls import ReportCalls
-from pyalluxio.worker.storage_check import StorageCheck
+from pyalluxio.worker.rpc.freeing import free_all
 from pyalluxio.worker.store import BlockStore, DirectorySpec
 from tests.scale import rounds
 

@@ -25,13 +25,13 @@ from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.server import GRPCIO, Server
-from pyalluxio.worker import heartbeat as heartbeat_module
-from pyalluxio.worker import reporting as reporting_module
-from pyalluxio.worker.heartbeat import ReportSettings
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.master_link import BLOCKS, FILES, MasterLink
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.masters import heartbeat as heartbeat_module
+from pyalluxio.worker.masters import reporting as reporting_module
+from pyalluxio.worker.masters.heartbeat import ReportSettings
+from pyalluxio.worker.masters.master_link import BLOCKS, FILES, MasterLink
+from pyalluxio.worker.masters.reporting import KnownLeader, Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.reporting import KnownLeader, Reporting
 from tests.configuration import conf_of
 from tests.unit.worker.fake_master import FakeMaster
 from tests.unit.worker.test_reports import ADDRESS, A, B, in_background, open_blocks, put, reported

@@ -19,7 +19,7 @@ from pyalluxio.master.state.tx import PINNED, TO_BE_PERSISTED
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity
-from pyalluxio.worker.pins import PinList
+from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.store.block_store import BlockStore
 from pyalluxio.worker.store.file_ids import FileIds
 from pyalluxio.worker.store.tiers import DirectorySpec

@@ -13,11 +13,11 @@ from pyalluxio.ufs.reserved_paths import persist_path
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
-from pyalluxio.worker.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.publishing import Publisher
-from pyalluxio.worker.ufs_mounts import MountInfo, UfsMounts
-from pyalluxio.worker.write_stream import WriteStreams
+from pyalluxio.worker.rpc.write_stream import WriteStreams
+from pyalluxio.worker.ufs.publishing import Publisher
+from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 
 FILE_ID = 33554431
 

@@ -18,20 +18,20 @@ from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
-from pyalluxio.worker import heartbeat as heartbeat_module
-from pyalluxio.worker.heartbeat import ReportSettings
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.master_link import MasterLink, PersistOrder
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.masters import heartbeat as heartbeat_module
+from pyalluxio.worker.masters.heartbeat import ReportSettings
+from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
+from pyalluxio.worker.masters.persist import TASKS_MAX, Persister
+from pyalluxio.worker.masters.pins import PinList
+from pyalluxio.worker.masters.reporting import REREGISTER_WAIT_S, Reporting
+from pyalluxio.worker.masters.writers_pins import ASK_AFTER_S, ASK_AGAIN_S, UNFINISHED_S_MAX
 from pyalluxio.worker.metrics import BYTES_READ_REMOTE, BYTES_WRITTEN_PER_UFS, WorkerMetrics
-from pyalluxio.worker.persist import TASKS_MAX, Persister
-from pyalluxio.worker.pins import PinList
-from pyalluxio.worker.reporting import REREGISTER_WAIT_S, Reporting
-from pyalluxio.worker.shared_folder import SharedFolder
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
-from pyalluxio.worker.ufs_mounts import UfsMounts
-from pyalluxio.worker.writers_pins import ASK_AFTER_S, ASK_AGAIN_S, UNFINISHED_S_MAX
+from pyalluxio.worker.ufs.shared_folder import SharedFolder
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 from tests.configuration import conf_of
 from tests.unit.worker.fake_master import FakeMaster, running_master
 from tests.waiting import until
@@ -389,7 +389,7 @@ def unpublished(ufs: Path) -> Path:
 def either_size(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Small and large files are written in different ways."""
     if request.param == "in parts":
-        monkeypatch.setattr("pyalluxio.worker.persist._COPY_BYTES", 4)
+        monkeypatch.setattr("pyalluxio.worker.masters.persist._COPY_BYTES", 4)
 
 
 @pytest.mark.usefixtures("either_size")
@@ -500,7 +500,7 @@ async def test_an_unexpected_error_costs_one_file_an_attempt(tmp_path: Path, mon
             return await persist(order)
 
         monkeypatch.setattr(persister, "persist", persist_with_errors)
-        monkeypatch.setattr("pyalluxio.worker.persist.RETRY_PAUSES_S", (0.0,) * TASKS_MAX)
+        monkeypatch.setattr("pyalluxio.worker.masters.persist.RETRY_PAUSES_S", (0.0,) * TASKS_MAX)
         async with in_background(persister.run()):
             await until(lambda: master.persisted)
         assert not errors and unpublished(ufs).read_bytes() == b"data"

@@ -16,11 +16,11 @@ from pyalluxio.errors import OutOfSpace, ResourceExhausted
 from pyalluxio.ids import InodeId, SessionId, block_id, file_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
-from pyalluxio.worker import waiting_writers
-from pyalluxio.worker.local_blocks import LocalBlocks
-from pyalluxio.worker.storage_check import StorageCheck
+from pyalluxio.worker.disk import waiting_writers
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.storage_check import StorageCheck
+from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory
 from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.unit.worker.test_local_blocks import open_at, put
 from tests.waiting import until

@@ -24,14 +24,14 @@ from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.sasl import Identity
-from pyalluxio.worker.disk import Disk
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.rpc.stream_calls import SERVICE
 from pyalluxio.worker.serving import frames, upkeep
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.frames import Frame, Frames
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import WINDOW_BYTES, Answer, Exchange, Link
 from pyalluxio.worker.serving.upkeep import Keeper, Reporter
-from pyalluxio.worker.stream_calls import SERVICE
 from tests.unit.worker.harness import no_upkeep
 from tests.waiting import until
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotFound, OutOfRange
-from pyalluxio.worker import shared_fetch
-from pyalluxio.worker.block_io import ReadFile, failed, write_all
-from pyalluxio.worker.ufs_blocks import UfsBlockReader, UfsBlocks
+from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
+from pyalluxio.worker.ufs import shared_fetch
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
 from tests.unit.worker.harness import WorkerUnderTest, running_worker
 from tests.waiting import until
 

@@ -10,8 +10,8 @@ from pyalluxio.errors import UfsFileDoesNotExist, Unavailable
 from pyalluxio.ufs.local import host_mounts, known_folder, nested_mounts, shared_folder
 from pyalluxio.ufs.local.host_mounts import HostMount
 from pyalluxio.ufs.local.nested_mounts import KnownMount
-from pyalluxio.worker import shared_folder as worker_folder
-from pyalluxio.worker.shared_folder import MastersFolder, SharedFolder
+from pyalluxio.worker.ufs import shared_folder as worker_folder
+from pyalluxio.worker.ufs.shared_folder import MastersFolder, SharedFolder
 
 
 class Master:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.worker.disk.tier_config import TierDirectory, permissions, tier_directories
 from pyalluxio.worker.store import DirectorySpec
-from pyalluxio.worker.tier_config import TierDirectory, permissions, tier_directories
 from tests.configuration import conf_of
 
 LEVEL = "alluxio.worker.tieredstore.level"

@@ -1,7 +1,7 @@
 """Giving a new file the blocks of other files: the workers that have them link them, and no byte is sent.
 
 A file that is written through is stored by one worker that has all of them. It may have begun while they arrived, see
-`worker/head_starts.py`.
+`worker/ufs/head_starts.py`.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.processes.memory_folder import refuse_foreign
 from pyalluxio.web.views.words import size
-from pyalluxio.worker.tier_config import tier_directories
+from pyalluxio.worker.disk.tier_config import tier_directories
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

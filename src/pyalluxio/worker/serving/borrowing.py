@@ -17,15 +17,15 @@ from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.methods import Method, method
-from pyalluxio.worker.block_io import ReadFile, despite_full_disk, failed, write_all
-from pyalluxio.worker.disk import Disk
-from pyalluxio.worker.receiving import Target, first_command, receive_block
-from pyalluxio.worker.sending import Source, chunk_bytes, send_block
+from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
+from pyalluxio.worker.rpc.sending import Source, chunk_bytes, send_block
+from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.leases import Lease, Leases
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
-from pyalluxio.worker.stream_calls import SERVICE, for_stream
 
 _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "WriteBlock")
 

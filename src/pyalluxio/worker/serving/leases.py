@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from pyalluxio.worker.block_io import ReadFile
-from pyalluxio.worker.sending import FileRange
+from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.rpc.sending import FileRange
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.messages import packed
 

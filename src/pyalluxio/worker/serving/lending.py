@@ -17,15 +17,15 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import Call, Handler, ended_by_server, parsed, serialize
 from pyalluxio.wire.sasl import ChannelRegistry
 from pyalluxio.wire.status import describe
-from pyalluxio.worker.block_io import CACHED_BYTES_MAX, failed
-from pyalluxio.worker.disk import Disk
-from pyalluxio.worker.read_stream import LocalBlock, ReadStreams
-from pyalluxio.worker.sending import Source, chunk_bytes
+from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, failed
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.rpc.read_stream import LocalBlock, ReadStreams
+from pyalluxio.worker.rpc.sending import Source, chunk_bytes
+from pyalluxio.worker.rpc.write_stream import NewBlock, WriteStreams
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.logins import AllLogins
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
-from pyalluxio.worker.write_stream import NewBlock, WriteStreams
 
 
 class Lender:

@@ -21,7 +21,7 @@ from pyalluxio.obs.request_id import Named, current_id, current_request
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import ANONYMOUS
-from pyalluxio.worker.disk import Disk
+from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import packed, unpacked

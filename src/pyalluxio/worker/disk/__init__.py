@@ -1,0 +1,1 @@
+"""The block files of a worker: what performs the decisions of `store` on disks."""

@@ -1,0 +1,481 @@
+"""The files that hold block bytes, in the layout of Alluxio 2.9, so that clients on this machine can open them.
+
+    <dirs.path>/alluxioworker/                                   storage directory, locked while a worker uses it
+        16777216                                                 committed block: its id in decimal
+        .tmp_blocks/<session mod 1024>/<session hex>-<block id>  block being written
+        .worker                                                  which worker the disk belongs to (`identity`)
+
+Everything is world-writable, because short-circuit clients run as other users and write the temporary files themselves.
+The sticky bit, which has no effect on files, marks blocks that a client wrote and that may be the only copy: this must
+survive a restart. Format 1 only marked those that were to be persisted; official workers mark none. So if `.worker` is
+missing or has another format than 2, all blocks are marked when the directory is opened. Committing is a rename: a
+crash leaves a temporary file, which the next start deletes, or a complete block, which it adds. Every call here may
+wait for a disk, so `disk.Disk` decides where it runs.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import json
+import logging
+import os
+import shutil
+import stat
+import threading
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from pyalluxio.errors import ConfigurationError, InvariantViolated, Unavailable
+from pyalluxio.ids import BlockId, SessionId
+from pyalluxio.ufs.local.host_mounts import file_system_type
+from pyalluxio.worker.disk.block_io import failed
+from pyalluxio.worker.store import Location
+from pyalluxio.worker.store.file_ids import GROUP_BITS
+
+log = logging.getLogger(__name__)
+
+TEMPORARY_FOLDER = ".tmp_blocks"
+IDENTITY_FILE = ".worker"
+FORMAT = 2
+SUBFOLDERS_MAX = 1024
+PERMISSIONS = 0o777
+PINNED_BIT = stat.S_ISVTX
+# Linux writes data to disk after 30 s (vm.dirty_expire_centisecs), or later when the disk is busy.
+UNWRITTEN_S_MAX = 1800.0
+PROGRESS_S = 60.0
+
+_MEMORY_TYPES = ("tmpfs", "ramfs")
+_PROBE = "probe"
+_ATTEMPTS_MAX = 5
+# Errors that pass, and say nothing about a file: the process or its host is short of something.
+_SHORTAGES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.EINTR})
+# Errors that do not indicate a failing disk.
+_NOT_THE_DISK = _SHORTAGES | {errno.ENOSPC, errno.EDQUOT}
+# Errors that prove that a path is not a regular file: it is missing, a symbolic link, or a socket.
+_NOT_A_FILE = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENXIO})
+
+_T = TypeVar("_T")
+
+
+class BlockUnreadable(Unavailable):
+    """The disk refuses to open a block's file. The file may be intact, so it stays."""
+
+
+class FoundBlock(NamedTuple):
+    """A block as the start-up scan finds it."""
+
+    block_id: BlockId
+    length_bytes: int
+    is_pinned: bool  # written by a client, and perhaps the only copy
+    written_s: float = 0.0  # when its last byte was written, seconds since 1970
+
+
+def unwritten(found: Collection[FoundBlock], boot_s: float) -> set[BlockId]:
+    """Return the blocks whose last bytes the host may only have had in memory when it went down.
+
+    They were written before it started at `boot_s`, and not long before the last of those.
+    """
+    before = [block for block in found if block.written_s < boot_s]
+    last_s = max((block.written_s for block in before), default=0.0)
+    return {block.block_id for block in before if block.written_s >= last_s - UNWRITTEN_S_MAX}
+
+
+def _in_order(found: Iterable[FoundBlock]) -> list[FoundBlock]:
+    """Return the blocks by their ids, sorted in groups: one large sort would stop all threads for a second."""
+    groups: dict[int, list[FoundBlock]] = {}
+    for block in found:
+        groups.setdefault(block.block_id >> GROUP_BITS, []).append(block)
+    return [block for key in sorted(groups) for block in sorted(groups[key])]
+
+
+def _despite_cleaners(work: Callable[[], _T]) -> _T:
+    """Repeat work that misses a file: another program may be deleting the folder right now."""
+    for _ in range(_ATTEMPTS_MAX - 1):
+        with suppress(FileNotFoundError):
+            return work()
+    return work()
+
+
+def is_in_use(directory: str | Path) -> bool:
+    """Return whether a worker on this machine, of any user, uses a storage directory."""
+    try:
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    except FileNotFoundError:
+        return False
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    finally:
+        os.close(descriptor)
+    return False
+
+
+class BlockFiles:
+    """The storage directories of one worker."""
+
+    def __init__(
+        self,
+        directories: Mapping[Location, str],
+        *,
+        temporary_folder: str = TEMPORARY_FOLDER,
+        subfolders_max: int = SUBFOLDERS_MAX,
+        permissions: int = PERMISSIONS,
+    ) -> None:
+        self._directories = dict(directories)
+        self._temporary_folder = temporary_folder
+        self._subfolders_max = subfolders_max
+        self._permissions = permissions
+        self._locks: dict[Location, int] = {}
+        self._in_memory: set[Location] = set()
+        self._found_count: dict[Location, int] = {}  # grows while a directory is opened
+        self.emptied: set[Location] = set()  # directories that were created again; `storage_check` clears this
+
+    def open_all(self, capacities: Mapping[Location, int]) -> dict[Location, list[FoundBlock] | ConfigurationError]:
+        """Open all directories at the same time; return the blocks in each, or why it cannot be used.
+
+        One in which nothing is found for `PROGRESS_S` counts as hung, and its thread is left behind.
+        """
+        outcomes: dict[Location, list[FoundBlock] | ConfigurationError] = {}
+
+        def open_one(location: Location) -> None:
+            try:
+                outcomes[location] = self.open(location, capacities[location])
+            except ConfigurationError as error:
+                outcomes[location] = error
+
+        threads = {
+            location: threading.Thread(target=open_one, args=(location,), name=f"open {path}", daemon=True)
+            for location, path in self._directories.items()
+        }
+        for thread in threads.values():
+            thread.start()
+        for location, thread in threads.items():
+            progress = -1
+            while thread.is_alive() and progress != self._found_count.get(location, 0):
+                progress = self._found_count.get(location, 0)
+                thread.join(PROGRESS_S)
+            if thread.is_alive():
+                path = self._directories[location]
+                outcomes[location] = ConfigurationError(f"{path} has not answered for {PROGRESS_S:g} s.")
+            elif location not in outcomes:
+                raise InvariantViolated(f"Opening {self._directories[location]} failed; its thread printed the error.")
+        return dict(outcomes)
+
+    def open(self, location: Location, capacity_bytes: int) -> list[FoundBlock]:
+        """Lock the directory and clean it up; return every block in it.
+
+        Deletes everything that is not a block, as 2.9 does: other files take space that the quota does not count.
+        Raises:   ConfigurationError: another worker uses the directory, it cannot be created, or it is too small.
+        """
+        path = self._directories[location]
+
+        def attempt() -> list[FoundBlock]:
+            if location in self._locks:
+                os.close(self._locks.pop(location))
+            self._make_folder(path)
+            self._lock(location, path)
+            self._check_room(location, path, capacity_bytes)
+            self._empty_temporary_folder(path)
+            return _in_order(self._scan(location))
+
+        try:
+            return _despite_cleaners(attempt)
+        except OSError as error:
+            raise ConfigurationError(
+                f"Cannot use {path} for blocks: {error.strerror or error}. Make it writable for this user or change "
+                f"alluxio.worker.tieredstore.level{location.tier}.dirs.path."
+            ) from error
+
+    def close(self) -> None:
+        """Release the directories for the next worker."""
+        for descriptor in self._locks.values():
+            os.close(descriptor)
+        self._locks.clear()
+
+    def is_in_memory(self, location: Location) -> bool:
+        """Return whether reading and writing here never waits for a disk."""
+        return location in self._in_memory
+
+    def directory(self, location: Location) -> str:
+        return self._directories[location]
+
+    def block_path(self, location: Location, block_id: BlockId) -> str:
+        return f"{self._directories[location]}/{block_id}"
+
+    def temporary_path(self, location: Location, session_id: SessionId, block_id: BlockId) -> str:
+        folder = session_id % self._subfolders_max
+        return f"{self._directories[location]}/{self._temporary_folder}/{folder}/{session_id:x}-{block_id}"
+
+    def create_temporary(self, location: Location, session_id: SessionId, block_id: BlockId, pin: bool = False) -> str:
+        """Create the empty file of a block being written, writable by anyone; return its path."""
+        path = self.temporary_path(location, session_id, block_id)
+        try:
+            try:
+                descriptor = self._create(path)
+            except FileNotFoundError:
+                self._make_folder(os.path.dirname(path))
+                descriptor = self._create(path)
+            try:
+                os.fchmod(descriptor, self._permissions | (PINNED_BIT if pin else 0))
+            finally:
+                os.close(descriptor)
+        except OSError as error:
+            raise failed(error, path) from error
+        return path
+
+    def link(self, source_path: str, path: str, length: int) -> bool:
+        """Replace the empty file of a pinned block by a hard link; False if the file system cannot do that."""
+        linked = f"{path}.link"
+        try:
+            os.link(source_path, linked, follow_symlinks=False)
+        except OSError:
+            return False
+        try:
+            if os.lstat(linked).st_size != length:
+                return False  # the copy reports it
+            os.chmod(linked, self._permissions | PINNED_BIT)
+            os.rename(linked, path)
+        except OSError as error:
+            raise failed(error, path) from error
+        finally:
+            self._unlink(linked)
+        return True
+
+    def commit(self, location: Location, session_id: SessionId, block_id: BlockId, length_max: int) -> int:
+        """Return the length of a written file, and give it its block name unless it is longer than `length_max`."""
+        path = self.temporary_path(location, session_id, block_id)
+        try:
+            length = os.stat(path).st_size
+            if length <= length_max:
+                os.rename(path, self.block_path(location, block_id))
+        except OSError as error:
+            raise failed(error, path) from error
+        return length
+
+    def problem(self, location: Location) -> str | None:
+        """Return why a directory can no longer be used, None while it works; may wait for its disk.
+
+        A full disk counts as working. A folder that was deleted from a memory file system is created again, empty; on a
+        disk it may be missing because the disk is not mounted.
+        """
+        try:
+            _despite_cleaners(lambda: self._probe(location))
+        except ConfigurationError:
+            return "it was deleted, and another worker has taken its place"
+        except OSError as error:
+            return None if error.errno in _NOT_THE_DISK else str(error.strerror or error)
+        return None
+
+    def _probe(self, location: Location) -> None:
+        path = f"{self._directories[location]}/{self._temporary_folder}/{_PROBE}"
+        if location in self._in_memory or not os.path.isdir(os.path.dirname(path)):
+            self._make_again(location)
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, self._permissions)
+        try:
+            os.pwrite(descriptor, b"x", 0)
+            os.pread(descriptor, 1, 0)
+        finally:
+            os.close(descriptor)
+        os.unlink(path)
+
+    def room_bytes(self, location: Location, unfinished: Iterable[tuple[SessionId, BlockId]]) -> int | None:
+        """Return the free bytes of a directory's disk, plus those that unfinished blocks have taken; None: unknown."""
+        try:
+            disk = os.statvfs(self._directories[location])
+        except OSError:
+            return None  # `problem` judges the disk
+        if not disk.f_blocks:
+            return None  # ramfs has no size
+        room_bytes = disk.f_bavail * disk.f_frsize
+        for session_id, block_id in unfinished:
+            # A block that is being committed may have its final name already.
+            for path in (self.temporary_path(location, session_id, block_id), self.block_path(location, block_id)):
+                with suppress(OSError):
+                    room_bytes += os.stat(path).st_size
+                    break
+        return room_bytes
+
+    def listed(self, location: Location) -> set[int]:
+        """Return the ids of all existing block files, however many; not for an event loop."""
+        with os.scandir(self._directories[location]) as entries:
+            return {int(entry.name) for entry in entries if entry.name.isascii() and entry.name.isdigit()}
+
+    def missing(self, location: Location, block_ids: Iterable[BlockId]) -> set[BlockId]:
+        """Return the blocks whose files are missing. Raises OSError: the disk does not say."""
+        missing = set()
+        for block_id in block_ids:
+            try:
+                os.lstat(self.block_path(location, block_id))
+            except (FileNotFoundError, NotADirectoryError):
+                missing.add(block_id)
+        return missing
+
+    def pin(self, location: Location, block_id: BlockId) -> None:
+        """Mark a committed block as pinned by its writer."""
+        try:
+            os.chmod(self.block_path(location, block_id), self._permissions | PINNED_BIT)
+        except OSError as error:
+            log.warning("Block %d may be evicted after a restart, though it may be the only copy: %s", block_id, error)
+
+    def unpin(self, location: Location, block_id: BlockId) -> None:
+        """Remove the mark of a writer's pin from a committed block, unless a linked one shares it."""
+        path = self.block_path(location, block_id)
+        try:
+            if os.stat(path).st_nlink == 1:
+                os.chmod(path, self._permissions)
+        except FileNotFoundError:
+            return  # `storage_check` detects that
+        except OSError as error:
+            # The only effect of the mark is that a restart asks the master about the file again.
+            log.warning("Cannot remove the pin mark of block %d: %s", block_id, error)
+
+    def remove(self, location: Location, block_id: BlockId) -> None:
+        """Delete a committed block's file; a missing one is not an error."""
+        self._unlink(self.block_path(location, block_id))
+
+    def remove_all(self, location: Location, block_ids: Iterable[BlockId]) -> None:
+        for block_id in block_ids:
+            self.remove(location, block_id)
+
+    def remove_temporary(self, location: Location, session_id: SessionId, block_id: BlockId) -> None:
+        self._unlink(self.temporary_path(location, session_id, block_id))
+
+    def open_block(self, location: Location, block_id: BlockId, length_bytes: int) -> int | None:
+        """Return a descriptor to read a block; None if its file is missing, not a regular file, or too short.
+
+        Raises:   Unavailable: no descriptor or memory is free now.  BlockUnreadable: any other error.
+        """
+        path, descriptor = self.block_path(location, block_id), -1
+        try:
+            descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
+            found = os.fstat(descriptor)
+        except OSError as error:
+            if descriptor >= 0:
+                os.close(descriptor)
+            if error.errno in _SHORTAGES:
+                raise failed(error, path) from error
+            log.error("Block %d cannot be opened: %s", block_id, error)
+            if error.errno in _NOT_A_FILE:
+                return None
+            raise BlockUnreadable(f"Block file {path}: {error.strerror}. Check its disk and its mode.") from error
+        if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
+            return descriptor
+        os.close(descriptor)
+        log.error("Block %d should have %d bytes; %s has %d", block_id, length_bytes, path, found.st_size)
+        return None
+
+    # --- start-up -----------------------------------------------------------------------------------------------
+
+    def _make_folder(self, path: str) -> None:
+        missing = []
+        while not os.path.isdir(path):
+            missing.append(path)
+            path = os.path.dirname(path)
+        for folder in reversed(missing):
+            try:
+                os.mkdir(folder)
+            except FileExistsError:
+                continue
+            os.chmod(folder, self._permissions)
+
+    def _lock(self, location: Location, path: str) -> None:
+        # The directory itself is locked: a lock file in it would be deleted by an official worker's start-up.
+        descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            os.close(descriptor)
+            if error.errno in (errno.EWOULDBLOCK, errno.EACCES):
+                raise ConfigurationError(
+                    f"Another worker on this machine keeps its blocks in {path}. Stop it, or give this one its own "
+                    f"alluxio.worker.tieredstore.level{location.tier}.dirs.path."
+                ) from error
+            raise
+        self._locks[location] = descriptor
+
+    def _check_room(self, location: Location, path: str, capacity_bytes: int) -> None:
+        if file_system_type(path) not in _MEMORY_TYPES:
+            return
+        self._in_memory.add(location)
+        room = os.statvfs(path)
+        total_bytes = room.f_blocks * room.f_frsize
+        if 0 < total_bytes < capacity_bytes:
+            raise ConfigurationError(
+                f"{path} is in a memory file system of {total_bytes} bytes, too small for the quota of "
+                f"{capacity_bytes}. Lower alluxio.worker.ramdisk.size or mount a larger one."
+            )
+
+    def _make_again(self, location: Location) -> None:
+        """Create a missing directory again if it would be on the same file system; lock one that a writer created."""
+        path = self._directories[location]
+        ours = os.fstat(self._locks[location])
+        if os.path.isdir(path) and os.path.samestat(os.stat(path), ours):
+            self._make_folder(f"{path}/{self._temporary_folder}")
+            return
+        parent = path
+        while not os.path.isdir(parent):
+            parent = os.path.dirname(parent)
+        if location not in self._in_memory or os.stat(parent).st_dev != ours.st_dev:
+            return
+        log.error("Another program deleted %s, with all blocks in it; continuing without them", path)
+        self._make_folder(f"{path}/{self._temporary_folder}")
+        deleted = self._locks[location]
+        self._lock(location, path)
+        os.close(deleted)
+        self.emptied.add(location)
+
+    def _empty_temporary_folder(self, path: str) -> None:
+        folder = f"{path}/{self._temporary_folder}"
+        shutil.rmtree(folder, ignore_errors=True)
+        self._make_folder(folder)
+
+    def _scan(self, location: Location) -> list[FoundBlock]:
+        path = self._directories[location]
+        blocks: list[FoundBlock] = []
+        has_marks = _has_marks(path)
+        with os.scandir(path) as entries:
+            for entry in entries:
+                if entry.name in (self._temporary_folder, IDENTITY_FILE):
+                    continue
+                if entry.is_dir(follow_symlinks=False):
+                    log.warning("Deleting folder %s: it contains no blocks", entry.path)
+                    shutil.rmtree(entry.path)
+                elif entry.name.isascii() and entry.name.isdigit() and entry.is_file(follow_symlinks=False):
+                    found = entry.stat()
+                    is_pinned = bool(found.st_mode & PINNED_BIT) or not has_marks
+                    if not has_marks:
+                        with suppress(PermissionError):
+                            os.chmod(entry.path, self._permissions | PINNED_BIT)
+                    blocks.append(FoundBlock(BlockId(int(entry.name)), found.st_size, is_pinned, found.st_mtime))
+                    self._found_count[location] = len(blocks)
+                else:
+                    log.warning("Deleting file %s: it is not a block", entry.path)
+                    os.unlink(entry.path)
+        return blocks
+
+    # --- parts --------------------------------------------------------------------------------------------------
+
+    def _create(self, path: str) -> int:
+        return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, self._permissions)
+
+    def _unlink(self, path: str) -> None:
+        try:
+            os.unlink(path)
+        except FileNotFoundError:
+            return
+        except OSError as error:
+            # The space is already assigned to another block, whose write must not fail because of this file.
+            log.error(
+                "Cannot delete %s: %s. Delete it by hand; it takes space that the quota does not count.", path, error
+            )
+
+
+def _has_marks(path: str) -> bool:
+    try:
+        return bool(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"] >= FORMAT)
+    except (OSError, ValueError, KeyError, TypeError):
+        return False

@@ -1,0 +1,850 @@
+"""The blocks of this worker: the store's decisions, and the file operations that follow from them.
+
+There is no `await` between a decision and queueing its file operations, and the queue of each disk keeps their order
+(`disk`). So a block that was evicted and written again cannot lose its new file. The store commits a block only after
+its file has its final name, so readers find a file for every block that the store knows.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import os
+import time
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar
+
+from msgspec import Struct
+
+from pyalluxio.errors import (
+    AlluxioError,
+    BlockDoesNotExist,
+    ConfigurationError,
+    DeadlineExceeded,
+    OutOfRange,
+    OutOfSpace,
+    Unavailable,
+)
+from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
+from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, FoundBlock, unwritten
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.disk.waiting_writers import WaitingWriters
+from pyalluxio.worker.store import (
+    BlockIsRead,
+    BlockStore,
+    CommittedBlock,
+    Evicted,
+    Location,
+    TemporaryBlock,
+)
+
+log = logging.getLogger(__name__)
+
+REMOVE_TIMEOUT_S = 60.0
+# A stream doubles its reservation, by steps between these sizes.
+GROW_BYTES_MIN, GROW_BYTES_MAX = 1 << 20, 8 << 20
+# A new block trusts a measurement of its disk's free space for this long.
+MEASURED_FOR_S = 1.0
+# How long a client's new block waits for space while pins are being released.
+ROOM_TIMEOUT_S = 10.0
+# Leases last a fraction of this, unless their reader is slow.
+LEASES_TIMEOUT_S = 1.0
+# Deleting more files takes milliseconds even in memory.
+DELETED_AT_ONCE_MAX = 32
+# Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
+EVICTED_AT_ONCE_MAX = 250
+_COPY_BYTES = 8 << 20
+
+_T = TypeVar("_T")
+
+
+class BlockCounts(Struct):
+    """Numbers of blocks since the process started; `lost`: damaged, or on a disk that failed."""
+
+    evicted: int = 0
+    lost: int = 0
+    moved: int = 0
+
+
+class LocalBlocks:
+    """The block store and its files."""
+
+    def __init__(self, store: BlockStore, files: BlockFiles, lost_storage: dict[str, list[str]] | None = None) -> None:
+        self.store = store
+        self.files = files
+        self.lost_storage = lost_storage or {}  # tier alias -> directories that cannot be used
+        # Blocks found at the start that exceed a lowered quota: their files are kept until `lowered_quota` has decided.
+        self.beyond_quota: list[tuple[Location, FoundBlock]] = []
+        # Blocks whose length only the master knows for certain; `lengths` asks it.
+        self.doubtful: set[BlockId] = set()
+        self.has_doubts = asyncio.Event()
+        # Found at the start and not compared with the master yet. Clients that open files themselves wait for that.
+        self.unchecked: set[BlockId] = set()
+        self.counts = BlockCounts()
+        # Releases pins that are no longer needed, and returns whether there were any: see `pins`.
+        self.make_room: Callable[[], Awaitable[bool]] = _no_room
+        # Returns the length that a block should have, 0 if unknown: see `lengths`.
+        self.length_of: Callable[[BlockId], Awaitable[int]] = _any_length
+        # Returns which of these files are in the under storage, or deleted: see `writers_pins`.
+        self.stored_files: Callable[[Sequence[InodeId]], Awaitable[Collection[InodeId]]] = _all_files
+        # Returns the FileInfo of a file whose blocks may overflow into the under storage: see `writers_pins`.
+        self.overflowing_file: Callable[[InodeId], Awaitable[Any | None]] = _no_file
+        self.waiting_writers = WaitingWriters(store, lambda file_ids: self.stored_files(file_ids))
+        self._measured_s = dict.fromkeys(store.locations, -math.inf)
+        self._waiting: dict[BlockId, list[asyncio.Future[None]]] = {}
+        self._leases: set[asyncio.Future[None]] = set()
+        self._outlasting_count = 0
+        self._committing: set[BlockId] = set()
+        self._written: dict[BlockId, int] = {}  # descriptors that the next change of their block closes
+        self._disks = {
+            location: Disk(files.directory(location), is_in_memory=files.is_in_memory(location))
+            for location in store.locations
+        }
+
+    @classmethod
+    def open(
+        cls,
+        directories: list[TierDirectory],
+        temporary_folder: str,
+        subfolders_max: int,
+        permissions: int = PERMISSIONS,
+        boot_s: float | None = None,
+    ) -> LocalBlocks:
+        """Open every directory and add the blocks found there.
+
+        A directory that cannot be opened becomes lost storage, unless none is left.
+
+        boot_s  when this host started, in seconds since 1970; by default, the kernel's boot time
+
+        Raises:   ConfigurationError: no directory can be used.
+        """
+        store = BlockStore([directory.spec for directory in directories])
+        ordered = sorted(directories, key=lambda directory: directory.spec.tier)
+        paths = {where: directory.path for where, directory in zip(store.locations, ordered, strict=True)}
+        files = BlockFiles(
+            paths, temporary_folder=temporary_folder, subfolders_max=subfolders_max, permissions=permissions
+        )
+        capacities = {each.location: each.capacity_bytes for each in store.directories}
+        found: dict[Location, list[FoundBlock]] = {}
+        lost: dict[Location, ConfigurationError] = {}
+        for where, outcome in files.open_all(capacities).items():
+            if isinstance(outcome, ConfigurationError):
+                lost[where] = outcome
+            else:
+                found[where] = outcome
+        if not found:
+            files.close()
+            if len(lost) == 1:
+                raise next(iter(lost.values()))
+            errors = " ".join(str(error) for error in lost.values())
+            raise ConfigurationError(f"No storage directory of this worker can be used. {errors}")
+        beyond_quota: list[tuple[Location, FoundBlock]] = []
+        for where in (where for where in store.locations if where in found):
+            for block in found[where]:
+                if store.committed(block.block_id) is not None:
+                    log.warning("Deleting block %d in %s: another directory has it, too", block.block_id, paths[where])
+                    files.remove(where, block.block_id)
+                elif not store.adopt(block.block_id, block.length_bytes, where):
+                    beyond_quota.append((where, block))
+                elif block.is_pinned:
+                    store.pin_at_creation(file_id_of_block(block.block_id))
+        opened = cls(store, files)
+        opened.beyond_quota = beyond_quota
+        for where, error in lost.items():
+            opened._disks[where].give_up(str(error).rstrip("."))
+            store.lose(where)
+            opened.lost_storage.setdefault(where.tier_alias, []).append(paths[where])
+            log.error("Lost storage: %s", error)
+        on_disks = [blocks for where, blocks in found.items() if not files.is_in_memory(where)]
+        boot_s = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) if boot_s is None else boot_s
+        opened.doubtful = unwritten([block for blocks in on_disks for block in blocks], boot_s)
+        opened.unchecked = {block.block_id for blocks in found.values() for block in blocks}
+        return opened
+
+    def close(self) -> None:
+        """Release the directories after their pending changes are done."""
+        for disk in self._disks.values():
+            disk.close()
+        self.files.close()
+
+    def disk(self, location: Location) -> Disk:
+        return self._disks[location]
+
+    def disk_of_temporary(self, session_id: SessionId, block_id: BlockId) -> Disk:
+        """Return the disk of a block that `create` began."""
+        return self._disks[self._temporary(session_id, block_id).location]
+
+    def post_to(self, path: str, function: Callable[[], None]) -> None:
+        """Run a function on the disk of a directory, unless it is lost, without waiting for it."""
+        for location, disk in self._disks.items():
+            if self.files.directory(location) == path:
+                disk.post(function)
+
+    def give_up(self, why: str) -> None:
+        """Stop waiting for disks: the worker is about to exit."""
+        for disk in self._disks.values():
+            disk.give_up(why)
+
+    def given_up(self) -> dict[str, str]:
+        """Return the directories that are no longer used, with the reasons."""
+        return {disk.path: disk.why_given_up for disk in self._disks.values() if not disk.is_usable}
+
+    # --- writing ------------------------------------------------------------------------------------------------
+
+    async def create(
+        self,
+        session_id: SessionId,
+        block_id: BlockId,
+        reserve_bytes: int,
+        *,
+        tier: int = 0,
+        medium: str = "",
+        pin: bool = False,
+        planned_bytes: int = 0,
+        may_wait: bool = True,
+    ) -> str:
+        """Create a block; return the path of its empty file. Cleans up if it fails or is cancelled.
+
+        pin            the block is written by a client and may be the only copy: it is not evicted until
+                       `release_creation_pins`
+        planned_bytes  how large it may become, which decides its directory
+        may_wait       whether such a block waits until other files are persisted; see `waiting_writers`
+
+        Raises:   BlockAlreadyExists.  OutOfSpace.  DiskFull: the disk refuses the file even after evictions.
+        """
+
+        async def reserve() -> Location:
+            while True:
+                is_planned = planned_bytes > reserve_bytes
+                where = self.store.location_for(planned_bytes, reserve_bytes, tier, medium) if is_planned else None
+                await self._evict_ahead(reserve_bytes, medium=medium, location=where)
+                placed = self.store.create(
+                    session_id,
+                    block_id,
+                    reserve_bytes,
+                    tier=tier,
+                    medium=medium,
+                    pin=pin,
+                    location=where,
+                    planned_bytes=planned_bytes,
+                )
+                self._delete(placed.evicted)
+                if time.monotonic() - self._measured_s[placed.location] < MEASURED_FOR_S:
+                    return placed.location
+                try:
+                    await self.measure(placed.location)
+                except BaseException:
+                    self.abort(session_id, block_id)
+                    raise
+                if self.store.has_room(placed.location, 0):
+                    return placed.location
+                self.abort(session_id, block_id)  # the disk has filled up: place it again
+
+        where = await self._reserve(block_id, reserve_bytes, reserve, is_written=pin, may_wait=may_wait)
+        create = partial(self._disks[where].change, self.files.create_temporary, where, session_id, block_id, pin)
+        path = self.files.temporary_path(where, session_id, block_id)
+        try:
+            return await despite_full_disk(create, partial(self.clear_disk, session_id, block_id, 0), path)
+        except BaseException:
+            self.abort(session_id, block_id)
+            raise
+
+    async def grow(self, session_id: SessionId, block_id: BlockId, more_bytes: int, *, may_wait: bool = True) -> None:
+        """Reserve more space; when this returns, the files of the blocks evicted for it are deleted."""
+        block = self._temporary(session_id, block_id)
+        evicted_count = self.counts.evicted
+
+        async def reserve() -> None:
+            await self._evict_ahead(more_bytes, location=block.location)
+            self._delete(self.store.grow(session_id, block_id, more_bytes))
+
+        length = block.reserved_bytes + more_bytes
+        await self._reserve(block_id, length, reserve, is_written=block.is_written, may_wait=may_wait)
+        if self.counts.evicted != evicted_count:
+            await self._disks[block.location].change(_nothing)
+
+    async def _reserve(
+        self, block_id: BlockId, length: int, reserve: Callable[[], Awaitable[_T]], *, is_written: bool, may_wait: bool
+    ) -> _T:
+        """Call `reserve` until there is space for a block of `length` bytes, or none is to be expected."""
+        if not is_written:
+            return await self._attempt(reserve, may_unpin=False)
+
+        async def attempt() -> _T:
+            result = await self._attempt(reserve, may_unpin=True)
+            self.waiting_writers.note_write()
+            return result
+
+        file_id = file_id_of_block(block_id)
+        if not may_wait or all(length > directory.capacity_bytes for directory in self.store.directories):
+            return await attempt()
+        # A small block delays the older files very little, whereas it could wait for minutes behind them.
+        if length <= SMALL_BLOCK_BYTES_MAX or not self.waiting_writers.has_older(file_id):
+            with suppress(OutOfSpace):
+                return await attempt()
+        return await self.waiting_writers.until_room(file_id, attempt)
+
+    async def _attempt(self, reserve: Callable[[], Awaitable[_T]], *, may_unpin: bool) -> _T:
+        """Call `reserve`, and again after leases have ended, or unneeded pins."""
+        until_s = time.monotonic() + ROOM_TIMEOUT_S
+        is_first = True
+        while True:
+            try:
+                return await reserve()
+            except OutOfSpace:
+                has_outlasted = is_first and await self.outlast_leases()
+                if not (has_outlasted or (may_unpin and time.monotonic() < until_s and await self.make_room())):
+                    raise
+                is_first = False
+
+    async def measure(self, location: Location) -> None:
+        """Find out how much of a directory's quota its disk can hold. Raises Unavailable: the disk was given up."""
+        self._measured_s[location] = time.monotonic()
+        committed_bytes = self.store.directory(location).committed_bytes
+        unfinished = [(block.session_id, block.block_id) for block in self.store.temporaries_in(location)]
+        try:
+            # As a change, so that the blocks evicted until now are deleted, and later ones are not.
+            room_bytes = await self._disks[location].change(self.files.room_bytes, location, unfinished)
+        finally:
+            self._measured_s[location] = time.monotonic()
+        self.store.limit_to_disk(location, None if room_bytes is None else committed_bytes + room_bytes)
+
+    async def clear_disk(self, session_id: SessionId, block_id: BlockId, refused_bytes: int) -> None:
+        """Evict blocks because the disk has refused bytes for which a block has a reservation. Raises OutOfSpace."""
+        location = self._temporary(session_id, block_id).location
+        await self.measure(location)
+        if self.store.has_room(location, 0):
+            # The disk reports free space, so it is out of inodes, or the user has reached a quota of the file system.
+            directory = self.store.directory(location)
+            surplus_bytes = max(1, min(max(refused_bytes, GROW_BYTES_MIN), directory.evictable.sum_bytes // 2))
+            self.store.limit_to_disk(location, directory.used_bytes - surplus_bytes)
+        await self.grow(session_id, block_id, 0)
+
+    async def _evict_ahead(self, length: int, *, medium: str = "", location: Location | None = None) -> None:
+        """Free space in steps when a large block replaces very many small ones."""
+        while evicted := self.store.evict_ahead(length, EVICTED_AT_ONCE_MAX, medium=medium, location=location):
+            self._delete(evicted)
+            if len(evicted) < EVICTED_AT_ONCE_MAX:
+                return
+            location = evicted[0].location
+            await asyncio.sleep(0)
+
+    def open_writer(self, session_id: SessionId, block_id: BlockId) -> BlockWriter:
+        """Return a writer into a block that `create` began."""
+        block = self._temporary(session_id, block_id)
+        path = self.files.temporary_path(block.location, session_id, block_id)
+        return BlockWriter(self, block, self._disks[block.location], path)
+
+    def is_unfinished_in_memory(self, block_id: BlockId) -> bool:
+        """Return whether a block is being written, and its directory is in memory."""
+        block = self.store.temporary(block_id)
+        return block is not None and self._disks[block.location].is_in_memory
+
+    def open_unfinished(self, block_id: BlockId) -> int | None:
+        """Open an unfinished block in memory for reading; the caller closes it. Return None if it is missing."""
+        block = self.store.temporary(block_id)
+        if block is None or not self.is_unfinished_in_memory(block_id):
+            return None
+        path = self.files.temporary_path(block.location, block.session_id, block_id)
+        try:
+            return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError:
+            return None
+
+    def keep_open(self, block: TemporaryBlock, descriptor: int) -> None:
+        """Keep a descriptor open for the block's next change to close, which saves a call on the disk's thread."""
+        if self.store.temporary(block.block_id) is block and block.block_id not in self._written:
+            self._written[block.block_id] = descriptor
+        else:
+            self._disks[block.location].post(_close, descriptor)
+
+    async def commit(self, session_id: SessionId, block_id: BlockId) -> CommittedBlock:
+        """Make a written block readable, with the length of its file.
+
+        Raises:   BlockDoesNotExist: this session does not write it.  OutOfSpace: the file is longer than was reserved
+                  and there is no space for the rest.
+        """
+        block = self._temporary(session_id, block_id)
+        disk, where = self._disks[block.location], block.location
+        commit: Callable[..., int] = partial(self._close_and_commit, self._written.pop(block_id, -1))
+        unclaimed = partial(self._commit_unclaimed, block)
+        while True:
+            reserved = block.reserved_bytes
+            self._committing.add(block_id)
+            try:
+                length = await disk.change(commit, where, session_id, block_id, reserved, unclaimed=unclaimed)
+            finally:
+                self._committing.discard(block_id)
+            commit = self.files.commit
+            if length <= reserved:
+                if block.is_written:
+                    self.waiting_writers.note_write()
+                return self.store.commit(session_id, block_id, length)
+            await self.grow(session_id, block_id, length - reserved)
+
+    def _close_and_commit(
+        self, descriptor: int, where: Location, session_id: SessionId, block_id: BlockId, length_max: int
+    ) -> int:
+        _close(descriptor)
+        return self.files.commit(where, session_id, block_id, length_max)
+
+    def _commit_unclaimed(self, block: TemporaryBlock, length: int) -> None:
+        """Commit a block whose writer has been cancelled: its file has its final name, so the store must know it."""
+        if length <= block.reserved_bytes and self.store.temporary(block.block_id) is block:
+            with suppress(Unavailable):  # the disk failed meanwhile
+                self.store.commit(block.session_id, block.block_id, length)
+
+    async def link(self, session_id: SessionId, block_id: BlockId, source_id: BlockId, length: int) -> CommittedBlock:
+        """Commit a pinned block with the content of another one: a second name of its file, or on another disk a copy.
+
+        Both count towards the quota, since either may be deleted first.
+
+        Raises:   BlockDoesNotExist: the source, with that length.  Those of `create`.
+        """
+        source = self.store.lock(source_id)
+        try:
+            if source is None or source.length_bytes != length:
+                raise BlockDoesNotExist(f"Block {source_id} of {length} bytes is not on this worker.")
+            path = await self.create(
+                session_id, block_id, length, medium=source.location.medium, pin=True, may_wait=False
+            )
+            disk = self._disks[self._temporary(session_id, block_id).location]
+            source_path = self.files.block_path(source.location, source_id)
+            if not await disk.change(self.files.link, source_path, path, length):
+                await _copy(self._disks[source.location], source_path, disk, path, length)
+            return await self.commit(session_id, block_id)
+        finally:
+            self.end_session(session_id)
+            if source is not None:
+                self.unlock(source)
+
+    def abort(self, session_id: SessionId, block_id: BlockId) -> None:
+        """Discard a block being written."""
+        self._discard(self.store.abort(session_id, block_id))
+
+    def end_session(self, session_id: SessionId) -> None:
+        """Discard the unfinished blocks of a session, except those that are being committed."""
+        for block in self.store.end_session(session_id, self._committing):
+            self._discard(block)
+
+    # --- reading ------------------------------------------------------------------------------------------------
+
+    async def open_reader(self, block_id: BlockId, length_bytes: int = 0) -> BlockReader | None:
+        """Return a reader that keeps the block from being removed; None if it is not here or its file is damaged.
+
+        length_bytes  the length that the reader expects; 0: unknown. A shorter block counts as damaged, and stays until
+                      the master has confirmed that.
+
+        Raises:   Unavailable: the file cannot be opened now, which does not prove any damage.
+        """
+        block = self.store.lock(block_id)
+        if block is None:
+            return None
+        if block.length_bytes < length_bytes:
+            self.unlock(block)
+            self.doubt(block_id)
+            return None
+        disk = self._disks[block.location]
+        try:
+            descriptor = await disk.transfer(
+                self.files.open_block, block.location, block_id, block.length_bytes, unclaimed=_close
+            )
+        except Unavailable:
+            self.unlock(block)
+            if disk.is_usable:
+                raise
+            return None  # the disk was given up, and its blocks with it
+        except BaseException:
+            self.unlock(block)
+            raise
+        if descriptor is not None:
+            return BlockReader(self, block, disk, descriptor)
+        self.unlock(block)
+        self._drop_damaged(block)
+        return None
+
+    def doubt(self, block_id: BlockId) -> None:
+        """Let `lengths` compare a block's length with the master's, and delete the block if they differ."""
+        self.doubtful.add(block_id)
+        self.has_doubts.set()
+
+    async def open_for_client(self, block_id: BlockId) -> BlockReader | None:
+        """Like `open_reader`, for a client that reads the file itself and would not notice that it is too short.
+
+        The reader only holds the lock: clients may keep more blocks open than this process has descriptors.
+        """
+        reader = await self.open_reader(block_id, await self.length_of(block_id) if block_id in self.unchecked else 0)
+        if reader is not None:
+            reader.file.close()
+        return reader
+
+    async def drop_missing(self, location: Location) -> int:
+        """Forget the blocks of a directory whose files another program deleted; return their number."""
+        there = await self._disks[location].probe(self.files.listed, location)
+        count = 0
+        for part in self.store.parts():
+            absent = [block for block in part if block.location == location and block.block_id not in there]
+            for start in range(0, len(absent), EVICTED_AT_ONCE_MAX):
+                blocks = {block.block_id: block for block in absent[start : start + EVICTED_AT_ONCE_MAX]}
+                # A block written after the listing does exist; checking in the order of changes cannot miss it.
+                missing = await self._disks[location].change(self.files.missing, location, blocks)
+                count += sum(self._forget(blocks[block_id]) for block_id in missing)
+                await asyncio.sleep(0)
+            await asyncio.sleep(0)
+        return count
+
+    def _forget(self, block: CommittedBlock) -> bool:
+        """Forget a block without a file, unless it was replaced meanwhile or is being read."""
+        if self.store.committed(block.block_id) is not block or block.readers:
+            return False
+        self.store.remove(block.block_id)
+        self.counts.lost += 1
+        return True
+
+    async def require_length(self, block_id: BlockId, length_bytes: int) -> None:
+        """Delete a block whose length differs from the master's record."""
+        block = self.store.committed(block_id)
+        if block is not None and block.length_bytes != length_bytes:
+            log.error(
+                "Deleting block %d in %s: it has %d of %d bytes, probably because the host crashed",
+                block_id,
+                self.files.directory(block.location),
+                block.length_bytes,
+                length_bytes,
+            )
+            self.counts.lost += 1
+            await self.remove(block_id)
+
+    def _drop_damaged(self, block: CommittedBlock) -> None:
+        if self.store.committed(block.block_id) is not block:
+            return  # another reader has already handled it
+        try:
+            self.store.remove(block.block_id)
+        except BlockIsRead:
+            log.error("Damaged block %d stays until its readers have ended", block.block_id)
+            return
+        self.counts.lost += 1
+        self._disks[block.location].post(self.files.remove, block.location, block.block_id)
+
+    def unlock(self, block: CommittedBlock) -> None:
+        self.store.unlock(block)
+        if block.readers == 0:
+            for waiter in self._waiting.pop(block.block_id, ()):
+                if not waiter.done():
+                    waiter.set_result(None)
+
+    def may_lease(self, block: CommittedBlock) -> bool:
+        """Return whether a block may stay locked without a reader: not while a call waits for locks to end."""
+        is_here = self.store.committed(block.block_id) is block
+        return is_here and not self._outlasting_count and block.block_id not in self._waiting
+
+    def lease(self, block: CommittedBlock) -> Callable[[], None]:
+        """Lock a block for a serving process that expects further reads; return the function that unlocks it."""
+        locked = self.store.lock(block.block_id)
+        assert locked is block, "see `may_lease`"
+        ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._leases.add(ended)
+
+        def end() -> None:
+            self.unlock(block)
+            self._leases.remove(ended)
+            ended.set_result(None)
+
+        return end
+
+    async def outlast_leases(self) -> bool:
+        """Wait until only blocks that are being read are locked; return whether there were leases."""
+        if not self._leases:
+            return False
+        self._outlasting_count += 1
+        try:
+            await asyncio.wait(self._leases, timeout=LEASES_TIMEOUT_S)
+        finally:
+            self._outlasting_count -= 1
+        return True
+
+    # --- removing and moving ------------------------------------------------------------------------------------
+
+    async def remove(self, block_id: BlockId, timeout_s: float = REMOVE_TIMEOUT_S) -> bool:
+        """Delete a block; waits for its readers. False if it is not here.
+
+        Raises:   DeadlineExceeded: readers kept it for `timeout_s`.  FailedPrecondition: it is being written.
+        """
+        try:
+            async with asyncio.timeout(timeout_s):
+                while True:
+                    try:
+                        block = self.store.remove(block_id)
+                        break
+                    except BlockIsRead:
+                        await self._until_unread(block_id)
+        except TimeoutError:
+            raise DeadlineExceeded(
+                f"Block {block_id} was being read for {timeout_s:g} s; it can be removed once its readers have ended."
+            ) from None
+        if block is not None:
+            await self._disks[block.location].change(self.files.remove, block.location, block_id)
+        return block is not None
+
+    async def _until_unread(self, block_id: BlockId) -> None:
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waiting.setdefault(block_id, []).append(waiter)
+        await waiter
+
+    async def move(self, session_id: SessionId, block_id: BlockId, medium: str) -> None:
+        """Move a block to a directory of `medium`; does nothing if it is there.
+
+        Raises:   BlockDoesNotExist, InvalidArgument, OutOfSpace as the store does; BlockIsRead: it is being read.
+        """
+        placed = self.store.begin_move(session_id, block_id, medium)
+        if placed is None:
+            return
+        self._delete(placed.evicted)
+        block = self.store.lock(block_id)
+        assert block is not None, "a locked block cannot be removed"
+        source, target = self._disks[block.location], self._disks[placed.location]
+        try:
+            pin = self.store.has_creation_pin(block_id)
+            copy = await target.change(self.files.create_temporary, placed.location, session_id, block_id, pin)
+            await _copy(source, self.files.block_path(block.location, block_id), target, copy, block.length_bytes)
+            await target.change(self.files.commit, placed.location, session_id, block_id, block.length_bytes)
+            old = self.store.finish_move(block, placed.location)
+        except BaseException:
+            self.store.abort_move(block, placed.location)
+            target.post(self.files.remove_temporary, placed.location, session_id, block_id)
+            now = self.store.committed(block_id)
+            if block_id not in self._committing and (now is None or now.location != placed.location):
+                target.post(self.files.remove, placed.location, block_id)
+            raise
+        finally:
+            self.unlock(block)
+        self.counts.moved += 1
+        self._disks[old].post(self.files.remove, old, block_id)
+
+    async def lose(self, location: Location, why: str) -> None:
+        """Continue without a directory whose disk failed; masters and the worker's web page report it."""
+        path = self.files.directory(location)
+        self._disks[location].give_up(why)
+        self.store.lose(location)
+        self.lost_storage.setdefault(location.tier_alias, []).append(path)
+        count = 0
+        for part in self.store.parts():
+            count += self.store.forget_lost(part)
+            await asyncio.sleep(0)
+        self.counts.lost += count
+        log.error("Lost storage: %s can no longer be used (%s); %d blocks were there", path, why, count)
+
+    # --- pins ---------------------------------------------------------------------------------------------------
+
+    def change_master_pins(self, pinned: Collection[InodeId], unpinned: Collection[InodeId]) -> None:
+        self.store.change_master_pins(pinned, unpinned)
+
+    def keep(self, block_id: BlockId) -> None:
+        """Pin a copy like a block that a client wrote, because its source worker is leaving the cluster."""
+        block = self.store.committed(block_id)
+        if block is not None:
+            self.store.pin_at_creation(file_id_of_block(block_id))
+            self._disks[block.location].post(self.files.pin, block.location, block_id)
+
+    def release_creation_pins(self, file_ids: Collection[InodeId]) -> None:
+        """Release the writers' pins of files that are in the under storage, or deleted."""
+        self.store.release_creation_pins(file_ids)
+        self.waiting_writers.note_release()
+        for file_id in file_ids:
+            for block_id in self.store.blocks_of_file(file_id):
+                block = self.store.committed(block_id)
+                if block is not None:
+                    self._disks[block.location].post(self.files.unpin, block.location, block_id)
+
+    # --- parts --------------------------------------------------------------------------------------------------
+
+    def _temporary(self, session_id: SessionId, block_id: BlockId) -> TemporaryBlock:
+        block = self.store.temporary(block_id)
+        if block is None or block.session_id != session_id:
+            raise BlockDoesNotExist(f"Block {block_id} is not being written by this stream.")
+        return block
+
+    def _delete(self, evicted: list[Evicted]) -> None:
+        """Delete the files of evicted blocks, all of one directory, before anything else is changed there."""
+        if not evicted:
+            return
+        where = evicted[0].location
+        disk = self._disks[where]
+        is_slow = len(evicted) > DELETED_AT_ONCE_MAX
+        disk.post(self.files.remove_all, where, [block.block_id for block in evicted], is_slow=is_slow)
+        self.counts.evicted += len(evicted)
+
+    def _discard(self, block: TemporaryBlock) -> None:
+        self._disks[block.location].post(self._close_and_remove, self._written.pop(block.block_id, -1), block)
+
+    def _close_and_remove(self, descriptor: int, block: TemporaryBlock) -> None:
+        _close(descriptor)
+        self.files.remove_temporary(block.location, block.session_id, block.block_id)
+
+
+class BlockReader:
+    """A block open for reading. It cannot be removed until this is closed."""
+
+    def __init__(self, blocks: LocalBlocks, block: CommittedBlock, disk: Disk, descriptor: int) -> None:
+        self._blocks = blocks
+        self._block = block
+        self.length_bytes = block.length_bytes
+        self.path = blocks.files.block_path(block.location, block.block_id)
+        self.file = ReadFile(disk, descriptor, self.path)
+        self._is_locked = True
+
+    async def read(self, offset: int, length: int) -> bytes:
+        """Return exactly `length` bytes from `offset`. Raises Unavailable if the disk cannot read them."""
+        return await self.file.read(offset, length)
+
+    @property
+    def may_be_leased(self) -> bool:
+        return self._blocks.may_lease(self._block)
+
+    def lease(self) -> Callable[[], None]:
+        """Keep the block locked beyond `close`, until the returned function is called."""
+        return self._blocks.lease(self._block)
+
+    def close(self) -> None:
+        if self._is_locked:
+            self._is_locked = False
+            self.file.close()
+            self._blocks.unlock(self._block)
+
+
+class BlockWriter:
+    """Appends to a block being written and reserves room as it grows."""
+
+    def __init__(self, blocks: LocalBlocks, block: TemporaryBlock, disk: Disk, path: str) -> None:
+        self._blocks = blocks
+        self._block = block
+        self.disk = disk
+        self.path = path
+        self._descriptor = -1
+        self.session_id = block.session_id
+        self.block_id = block.block_id
+        self.position = 0
+
+    async def write(self, data: bytes | memoryview) -> None:
+        """Append. Raises OutOfSpace, and the position stays, if there is no room for `data`."""
+        await self.reserve(self.position + len(data))
+        write = partial(self.disk.transfer, self._write, data, self.position)
+        await despite_full_disk(write, partial(self.clear_disk, len(data)), self.path)
+        self.position += len(data)
+
+    async def clear_disk(self, refused_bytes: int) -> None:
+        """Evict blocks because the disk has refused a write. Raises OutOfSpace."""
+        await self._blocks.clear_disk(self.session_id, self.block_id, refused_bytes)
+
+    @property
+    def reserved_bytes(self) -> int:
+        return self._block.reserved_bytes
+
+    async def descriptor(self) -> int:
+        """Return the descriptor of the file, for another process to write; it stays this writer's."""
+        try:
+            await self.disk.transfer(self._open)
+        except OSError as error:
+            raise failed(error, self.path) from error
+        return self._descriptor
+
+    async def reserve(self, length: int) -> None:
+        """Make room for a block of `length` bytes. Raises OutOfSpace."""
+        reserved, planned = self._block.reserved_bytes, self._block.planned_bytes
+        missing = length - reserved
+        if missing <= 0:
+            return
+        step = min(reserved, GROW_BYTES_MAX, planned - reserved) if planned > reserved else GROW_BYTES_MIN
+        try:
+            await self._blocks.grow(self.session_id, self.block_id, max(missing, step))
+        except AlluxioError:
+            if missing >= step:
+                raise
+            await self._blocks.grow(self.session_id, self.block_id, missing, may_wait=False)
+
+    async def read(self, offset: int, length: int) -> bytes:
+        """Return bytes written so far, to copy them elsewhere."""
+        try:
+            return await self.disk.transfer(self._read, offset, length)
+        except OSError as error:
+            raise failed(error, self.path) from error
+
+    def close(self) -> None:
+        """End writing; the block still has to be committed or aborted, which closes its file."""
+        if self._descriptor >= 0:
+            self._blocks.keep_open(self._block, self._descriptor)
+            self._descriptor = -1
+
+    # --- on the disk's threads ----------------------------------------------------------------------------------
+
+    def _write(self, data: bytes | memoryview, offset: int) -> None:
+        self._open()
+        write_all(self._descriptor, data, offset)
+
+    def _read(self, offset: int, length: int) -> bytes:
+        self._open()
+        return os.pread(self._descriptor, length, offset)
+
+    def _open(self) -> None:
+        # Opened with the first bytes, so that a block of one chunk needs one call on the disk's threads, not two.
+        if self._descriptor < 0:
+            self._descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
+
+
+async def _copy(source: Disk, source_path: str, target: Disk, target_path: str, length: int) -> None:
+    """Copy a file; each disk is waited for by its own threads."""
+    for offset in range(0, length, _COPY_BYTES):
+        data = await source.transfer(_piece, source_path, offset, min(_COPY_BYTES, length - offset))
+        await target.transfer(_put_piece, target_path, offset, data)
+
+
+def _piece(path: str, offset: int, length: int) -> bytes:
+    try:
+        with open(path, "rb") as file:  # noqa: PTH123 - runs in a thread, paths are text
+            file.seek(offset)
+            data = file.read(length)
+    except OSError as error:
+        raise failed(error, path) from error
+    if len(data) != length:
+        raise OutOfRange(f"{path} ended at {offset + len(data)}; {offset + length} bytes were expected.")
+    return data
+
+
+def _put_piece(path: str, offset: int, data: bytes) -> None:
+    try:
+        with open(path, "r+b") as file:  # noqa: PTH123 - runs in a thread, paths are text
+            file.seek(offset)
+            file.write(data)
+    except OSError as error:
+        raise failed(error, path) from error
+
+
+def _close(descriptor: int | None) -> None:
+    if descriptor is not None and descriptor >= 0:
+        os.close(descriptor)
+
+
+async def _all_files(file_ids: Sequence[InodeId]) -> Collection[InodeId]:
+    return file_ids
+
+
+async def _no_file(file_id: InodeId) -> None:
+    return None
+
+
+async def _no_room() -> bool:
+    return False
+
+
+async def _any_length(block_id: BlockId) -> int:
+    return 0
+
+
+def _nothing() -> None:
+    """Do nothing: waiting for this change means waiting for all earlier ones."""

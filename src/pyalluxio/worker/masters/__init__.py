@@ -1,0 +1,1 @@
+"""What a worker tells the masters, and what it does on their orders."""

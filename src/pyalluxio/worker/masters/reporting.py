@@ -1,0 +1,396 @@
+"""Reports to all masters, so that the next leader already knows this worker and its blocks.
+
+Each master has its own reporter, with its own state, deadlines and pace: a dead, hung or isolated master delays no
+other report. Calls that need the leader, such as the commit of a block, go through the link. This worker has the same
+id at all masters: the leader assigns it, and the reports carry it to the standbys.
+
+With `alluxio.worker.register.to.all.masters=false`, or a single master, there is one reporter, for the current leader.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext, suppress
+from functools import partial
+from typing import Any
+
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.worker.disk.identity import Identity
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.masters.free_orders import FreeOrders
+from pyalluxio.worker.masters.heartbeat import MasterReporter, ReportSettings
+from pyalluxio.worker.masters.master_link import MasterLink
+from pyalluxio.worker.masters.report_calls import OneMaster, ReportCalls
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.store import CommittedBlock
+
+log = logging.getLogger(__name__)
+
+REPORT_WAIT_S = 3.0
+REREGISTER_WAIT_S = 30.0
+# Together less than the time that a stopping worker gives its writers.
+LAST_COMMIT_WAIT_S = 1.0
+LAST_REGISTER_WAIT_S = 3.0
+FOLLOW_INTERVAL_S = 30.0
+# While no known master leads, an unknown one may; and a master that has just joined may lead next.
+FOLLOW_SOON_S = 2.0
+# A slower standby gets the block with a later report.
+STANDBYS_TIMEOUT_S = 0.1
+MASTERS_MAX = 32  # far beyond any quorum; limits the effect of a wrong reply
+
+
+class Reporting:
+    """The reporters of one worker; call `register`, then `run`, then `close`."""
+
+    def __init__(
+        self,
+        link: MasterLink,
+        blocks: LocalBlocks,
+        metrics: WorkerMetrics,
+        address: Any,
+        settings: ReportSettings,
+        configuration: Callable[[], list[Any]] = list,
+        *,
+        identity: Identity | None = None,
+        masters: Sequence[str] = (),
+        options: ChannelOptions | None = None,
+        same_master: Callable[[str, str], bool] = str.__eq__,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        """identity     what the disks store about this worker
+        masters      the addresses to report to; none or one: the current leader
+        same_master  whether two different spellings are the same address; may block for the name service
+        """
+        self._link = link
+        self._blocks = blocks
+        self._address = address
+        self._settings = settings
+        self._options = options or ChannelOptions()
+        self._same_master = same_master
+        self._clock = clock
+        self._identity = identity or Identity(())
+        self._orders = FreeOrders(blocks, metrics)
+        self._known = KnownLeader()
+        self._id_lock = asyncio.Lock()
+        self._given_id = 0
+        self._channels: list[OneMaster] = []
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._started_s: float | None = None
+        self._is_running = False
+        self._new_reporter = partial(
+            MasterReporter,
+            blocks=blocks,
+            metrics=metrics,
+            address=address,
+            settings=settings,
+            configuration=configuration,
+            identity=self._identity,
+            orders=self._orders,
+            clock=clock,
+        )
+        self._reporters: dict[str, MasterReporter] = {}
+        self._to_all = len(masters) > 1
+        if self._to_all:
+            link.on_leader = self._leader_found
+            for master in masters:
+                self._add(master)
+        else:
+            self._reporters[""] = self._new_reporter(link, on_role=partial(self._known.record, ""))
+
+    @property
+    def worker_id(self) -> int:
+        """The id of this worker; 0 before it is known."""
+        return self._given_id if self._to_all else self._reporters[""].worker_id
+
+    @property
+    def is_registered(self) -> bool:
+        """Whether any master knows this worker."""
+        return any(reporter.is_registered for reporter in self._reporters.values())
+
+    @property
+    def only_here(self) -> int:
+        """How many blocks the leader must have copied before this worker may stop; 0 while it is in service."""
+        leader = self._reporters.get(self._known.address or "") if self._to_all else self._reporters[""]
+        return 0 if leader is None else leader.only_here or 0
+
+    def masters(self) -> list[dict[str, Any]]:
+        """Return the state of the reports to each master, for this worker's web page."""
+        now_s = self._clock()
+        called = self._link.called
+        return [
+            {
+                "address": address or called,
+                "leads": (address or called) == called,
+                "isRegistered": reporter.is_registered,
+                "lastContactMs": (
+                    None if reporter.last_contact_s is None else round((now_s - reporter.last_contact_s) * 1000)
+                ),
+                "error": None if reporter.last_error is None else str(reporter.last_error),
+            }
+            for address, reporter in self._reporters.items()
+        ]
+
+    # --- calls to the leader -----------------------------------------------------------------------------------------
+
+    async def register(self) -> None:
+        """Register with the leader. Raises its error; `run` registers with the standbys."""
+        await (await self._leading_reporter()).register()
+
+    async def commit(self, block: CommittedBlock) -> None:
+        """Report a new block to the leader and to the standbys that respond, while its writer waits.
+
+        A leader that has just taken over and does not know this worker gets the registration first. The next leader
+        must know the block's location, too: official clients ask for the locations of a file's blocks only once, when
+        they open it, and fail after five minutes if there are none.
+        """
+        leader, reports = self._known.address, self._report_to_standbys()
+        await self._commit_at_leader(block)
+        if self._known.address != leader:
+            reports = self._report_to_standbys()
+        if unanswered := [report for report in reports if not report.done()]:
+            await asyncio.wait(unanswered, timeout=STANDBYS_TIMEOUT_S)
+
+    async def commit_small(self, block: CommittedBlock) -> None:
+        """Report a small block to the leader; the standbys get it soon afterwards, with others.
+
+        Waiting for them would take a third of the time of a small file. A leader that takes over in between makes
+        readers wait for the location (`ops/get_status.py`).
+        """
+        try:
+            await self._commit_at_leader(block, needs_file=True)
+        finally:
+            for reporter in self._answering_standbys():
+                reporter.report_soon()
+
+    async def report_changes(self) -> None:
+        """Report to the leader now, so that it knows which blocks were evicted. Failures are ignored."""
+        with suppress(AlluxioError, TimeoutError):
+            async with asyncio.timeout(REPORT_WAIT_S):
+                await asyncio.wait([(await self._leading_reporter()).report_now()])
+
+    async def _commit_at_leader(self, block: CommittedBlock, *, needs_file: bool = False) -> None:
+        called = self._link.called
+        leader = self._reporters.get(called if self._to_all else "")
+        told = nullcontext() if leader is None else leader.committing(block, lambda: self._link.called == called)
+        with self._orders.committing(block.block_id), told:
+            await self._commit_or_register(block, needs_file)
+
+    async def _commit_or_register(self, block: CommittedBlock, needs_file: bool) -> None:
+        try:
+            # A leader that has just begun asks to try again until this worker has registered. A worker that is stopping
+            # has to do that here.
+            async with asyncio.timeout(None if self._is_running else LAST_COMMIT_WAIT_S):
+                await self._commit_as_registered(block, needs_file)
+        except DeadlineExceeded:
+            raise
+        except (NotFound, TimeoutError):
+            log.info("The master does not know this worker; registering before block %d is committed", block.block_id)
+            wait_s = REREGISTER_WAIT_S if self._is_running else LAST_REGISTER_WAIT_S
+            try:
+                async with asyncio.timeout(wait_s):
+                    await self._register_again()
+            except AlluxioError:
+                raise
+            except TimeoutError:
+                raise Unavailable(
+                    f"Block {block.block_id} is not committed: no master registers this worker again in {wait_s:g} s."
+                ) from None
+            await self._commit(block, needs_file)
+
+    async def _commit_as_registered(self, block: CommittedBlock, needs_file: bool) -> None:
+        """Commit a block; a refusal that a registration has overtaken does not call for another one."""
+        count = self._registration_count()
+        try:
+            await self._commit(block, needs_file)
+        except NotFound:
+            if self._registration_count() == count:
+                raise
+            await self._commit(block, needs_file)
+
+    def _registration_count(self) -> int:
+        return sum(reporter.registration_count for reporter in self._reporters.values())
+
+    async def _register_again(self) -> None:
+        reporter = await self._leading_reporter()
+        if self._is_running:
+            reporter.register_soon()
+            await reporter.wait_until_registered()
+        else:  # the worker is stopping, and the last writers are ending
+            await reporter.register()
+
+    async def _commit(self, block: CommittedBlock, needs_file: bool) -> None:
+        where = block.location
+        used = self._blocks.store.used_bytes_on_tiers()[where.tier_alias]
+        try:
+            await self._link.commit_block(
+                self.worker_id,
+                block.block_id,
+                block.length_bytes,
+                where.tier_alias,
+                where.medium,
+                used,
+                needs_file=needs_file,
+            )
+        except FailedPrecondition:
+            # The master knows this block with another length: this copy must not be read.
+            await self._blocks.remove(block.block_id)
+            raise
+
+    def _report_to_standbys(self) -> list[asyncio.Future[None]]:
+        """Begin a report to every standby that accepts reports."""
+        return [reporter.report_now() for reporter in self._answering_standbys()]
+
+    def _answering_standbys(self) -> list[MasterReporter]:
+        if not self._to_all or self._started_s is None:
+            return []
+        leader = self._known.address
+        return [reporter for at, reporter in self._reporters.items() if at != leader and reporter.is_answering]
+
+    async def _leading_reporter(self) -> MasterReporter:
+        if not self._to_all:
+            return self._reporters[""]
+        address = await self._link.leader()
+        return self._reporters.get(address) or self._add(address)
+
+    # --- the masters ------------------------------------------------------------------------------------------------
+
+    def _add(self, address: str) -> MasterReporter:
+        master = OneMaster(address, self._options)
+        self._channels.append(master)
+        reporter = self._reporters[address] = self._new_reporter(
+            master, name=f"Master {address}", identify=self._identify, on_role=partial(self._record_role, address)
+        )
+        if self._started_s is not None:
+            self._start(address)
+        return reporter
+
+    async def _identify(self, master: ReportCalls) -> tuple[int, str]:
+        """Introduce this worker to a master by the id from the leader; return that id and the cluster's."""
+        timeout_s = self._settings.rpc_timeout_s
+        async with self._id_lock:
+            if not self._given_id:
+                self._given_id, _ = await self._link.worker_id(self._address, timeout_s, self._identity.worker_id)
+        return self._given_id, await master.notify_worker_id(self._given_id, self._address, timeout_s)
+
+    def _record_role(self, address: str, term: int, leads: bool) -> bool:
+        counts = self._known.record(address, term, leads)
+        if counts:
+            self._link.set_leader(address)
+        elif self._known.address is None:
+            # The current or next leader is a master to which this worker does not report yet.
+            self._link.forget_leader()
+        return counts
+
+    def _leader_found(self, address: str) -> None:
+        """Report to a new leader now: it may have refused reports as a standby."""
+        reporter = self._reporters.get(address)
+        if reporter is not None and reporter.last_error is not None:
+            reporter.wake()
+
+    async def follow(self) -> None:
+        """Report also to masters that only the leader names, since the quorum may differ from the configuration."""
+        for address in (await self._link.master_addresses())[:MASTERS_MAX]:
+            if len(self._reporters) < MASTERS_MAX and not await asyncio.to_thread(self._is_known, address):
+                log.info("The leading master reports another master: %s", address)
+                self._add(address)
+
+    def _is_known(self, address: str) -> bool:
+        return any(known == address or self._same_master(known, address) for known in list(self._reporters))
+
+    # --- running ----------------------------------------------------------------------------------------------------
+
+    async def run(self) -> None:
+        """Report until cancelled.
+
+        Raises:   Unavailable: no master was reached for `give_up_after_s`.
+        """
+        self._started_s = self._clock()
+        self._is_running = True
+        for address in self._reporters:
+            self._start(address)
+        following = asyncio.create_task(self._follow(), name="follow-masters")
+        try:
+            while True:
+                tasks = [*self._tasks.values(), following]
+                done, _ = await asyncio.wait(
+                    tasks, timeout=self._settings.interval_s, return_when=asyncio.FIRST_COMPLETED
+                )
+                for task in done:
+                    task.result()
+                self._check_silence(self._started_s)
+        finally:
+            self._is_running = False
+            await _cancelled([*self._tasks.values(), following])
+
+    def _start(self, address: str) -> None:
+        self._tasks[address] = asyncio.create_task(self._reporters[address].run(), name=f"report-{address}")
+
+    def _check_silence(self, started_s: float) -> None:
+        heard_s = max(reporter.last_contact_s or started_s for reporter in self._reporters.values())
+        if self._clock() - heard_s > self._settings.give_up_after_s:
+            errors = "; ".join(str(r.last_error) for r in self._reporters.values() if r.last_error is not None)
+            raise Unavailable(f"No master answered for {self._settings.give_up_after_s:g} s; the last errors: {errors}")
+
+    def _leadership(self) -> tuple[int, int]:
+        """Return a value that changes with the leader and with the masters that it knows."""
+        leader = self._reporters.get(self._known.address or "")
+        return self._known.term, 0 if leader is None else leader.masters_version
+
+    async def _follow(self) -> None:
+        followed_s = self._clock()
+        followed = (0, 0)
+        while True:
+            await asyncio.sleep(FOLLOW_SOON_S)
+            now = self._leadership()
+            is_news = self._known.address is None or now != followed
+            if self._to_all and (is_news or self._clock() - followed_s >= FOLLOW_INTERVAL_S):
+                followed_s = self._clock()
+                try:
+                    await self.follow()
+                    followed = now
+                except AlluxioError as error:
+                    log.debug("The leading master did not return the list of masters: %s", error)
+
+    async def announce_stop(self) -> None:
+        """Notify all masters at once that this worker is stopping; call it after `run` has ended."""
+        await asyncio.gather(*(reporter.announce_stop() for reporter in self._reporters.values()))
+
+    async def close(self) -> None:
+        await asyncio.gather(*(reporter.close() for reporter in self._reporters.values()))
+        await asyncio.gather(*(master.close() for master in self._channels))
+
+
+async def _cancelled(tasks: Iterable[asyncio.Task[None]]) -> None:
+    waiting = list(tasks)
+    for task in waiting:
+        task.cancel()
+    await asyncio.gather(*waiting, return_exceptions=True)
+
+
+class KnownLeader:
+    """The highest term that any master has reported, and its leader. Pure: no I/O.
+
+    Every Python master returns its term with each reply, and whether it leads. Its commands only apply if no later term
+    is known: a master that was paused or isolated may still believe that it leads.
+    """
+
+    def __init__(self) -> None:
+        self.term = 0
+        self.address: str | None = None
+
+    def record(self, address: str, term: int, leads: bool) -> bool:
+        """Record a master's answer; return whether it leads, as far as is known, so that its commands count."""
+        if term < self.term:
+            return False
+        if term > self.term:
+            self.term = term
+            self.address = None
+        if leads:
+            self.address = address
+        elif self.address == address:
+            self.address = None
+        return leads

@@ -1,0 +1,1 @@
+"""The calls that a worker answers: reading, writing, caching and freeing blocks."""

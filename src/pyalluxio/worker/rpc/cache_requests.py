@@ -1,0 +1,335 @@
+"""Cache, AsyncCache and Load: cache whole blocks here, from another worker or from the under storage.
+
+Requests wait in one bounded queue; two requests for a block share the work. An asynchronous request is accepted at once
+and its failure only logged; a synchronous one is answered when the block is here or cannot be.
+
+    queue -> read from the source and write here, `tasks_max` blocks at a time -> report to the master -> answered
+
+While blocks are being reported, the next ones are read already, so that no connection to the source is idle.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from contextlib import suppress
+from typing import Any
+
+from msgspec import Struct
+
+from pyalluxio.errors import (
+    AlluxioError,
+    BlockAlreadyExists,
+    Cancelled,
+    Internal,
+    InvalidArgument,
+    InvariantViolated,
+    Status,
+    Unavailable,
+)
+from pyalluxio.ids import BlockId, SessionId
+from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.methods import method
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.parallel_tasks import ParallelTasks
+from pyalluxio.worker.rpc.read_stream import Commit
+from pyalluxio.worker.rpc.stream_calls import check_block_id, new_session
+from pyalluxio.worker.store import CommittedBlock
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+log = logging.getLogger(__name__)
+
+# Larger pieces are copied once more, into fresh memory, and the connection is idle while they are written.
+PIECE_BYTES = 1 << 20
+CHUNK_BYTES = 1 << 20
+WAIT_FOR_OTHER_S = 30.0
+REMOTE_READ_TIMEOUT_S = 180.0
+# Blocks in work for each one that is being read: small ones take longer to report than to read.
+IN_WORK_PER_READ = 4
+
+_RETRYABLE = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.RESOURCE_EXHAUSTED, Status.DEADLINE_EXCEEDED})
+
+
+class BlockSource(Struct, frozen=True):
+    """The source of a block; without a worker, the under storage."""
+
+    length_bytes: int
+    ufs_path: str
+    offset_in_file: int
+    mount_id: int
+    worker: str = ""  # "host:port"
+    ufs_options: Any = None  # passed on to that worker
+    is_moving: bool = False  # the other worker is being removed, and this copy may be the only one then
+
+
+class CacheRequests:
+    """Handles the calls; call `start` before, and `close` after."""
+
+    def __init__(
+        self,
+        blocks: LocalBlocks,
+        mounts: UfsMounts,
+        ufs_blocks: UfsBlocks,
+        commit: Commit,
+        metrics: WorkerMetrics,
+        *,
+        own_hosts: Collection[str],
+        own_port: Callable[[], int] = lambda: 0,
+        channel_options: ChannelOptions,
+        report_changes: Callable[[], Awaitable[None]] | None = None,
+        tasks_max: int = 8,
+        queue_max: int = 512,
+    ) -> None:
+        self._blocks = blocks
+        self._mounts = mounts
+        self._ufs_blocks = ufs_blocks
+        self._commit = commit
+        self._metrics = metrics
+        self._own_hosts = frozenset(own_hosts)
+        self._own_port = own_port  # 0: no other worker is on these hosts
+        self._channel_options = channel_options
+        self._report_changes = report_changes
+        self._reads = asyncio.Semaphore(tasks_max)
+        self._tasks = ParallelTasks("cache", IN_WORK_PER_READ * tasks_max, self._work)
+        self._queue: asyncio.Queue[tuple[BlockId, BlockSource, asyncio.Future[None]]] = asyncio.Queue(queue_max)
+        self._wanted: dict[BlockId, asyncio.Future[None]] = {}
+
+    def start(self) -> None:
+        self._tasks.start()
+
+    async def watch(self) -> None:
+        """Wait indefinitely; raise the error of a task that ended."""
+        await self._tasks.watch()
+
+    async def close(self) -> None:
+        await self._tasks.close()
+
+    async def cache(self, request: Any, call: Any) -> Any:
+        await self._cache(request, "Cache", is_async=getattr(request, "async"))
+        return pb.CacheResponse()
+
+    async def async_cache(self, request: Any, call: Any) -> Any:
+        await self._cache(request, "AsyncCache", is_async=True)
+        return pb.AsyncCacheResponse()
+
+    async def load(self, request: Any, call: Any) -> Any:
+        """Load every block of the request; return each failure with its block.
+
+        A load ends with a request without blocks, after which it checks that its blocks are still cached.
+        """
+        if not request.blocks and self._report_changes is not None:
+            await self._report_changes()
+        failures = []
+        results = await asyncio.gather(*(self._load_one(block) for block in request.blocks))
+        for block, error in zip(request.blocks, results, strict=True):
+            if error is not None:
+                is_retryable = error.status in _RETRYABLE
+                failures.append(
+                    pb.BlockStatus(block=block, code=int(error.status), message=str(error), retryable=is_retryable)
+                )
+        if not failures:
+            return pb.LoadResponse(status=pb.SUCCESS)
+        status = pb.FAILURE if len(failures) == len(request.blocks) else pb.PARTIAL_FAILURE
+        return pb.LoadResponse(status=status, block_status=failures)
+
+    async def _load_one(self, block: Any) -> AlluxioError | None:
+        try:
+            check_block_id(block.block_id, "Load")
+            mount = await self._mounts.get(block.mountId)
+            path = block.ufs_path and mount.path_below(block.ufs_path)
+            source = BlockSource(block.length, path, block.offset_in_file, block.mountId)
+            await self._enqueue(BlockId(block.block_id), source, wait_for_room=True)
+        except AlluxioError as error:
+            return error
+        return None
+
+    async def _cache(self, request: Any, call: str, *, is_async: bool) -> None:
+        block_id = BlockId(request.block_id)
+        check_block_id(block_id, call)
+        if request.length <= 0:
+            raise InvalidArgument(
+                f"{call} requests block {block_id} of {request.length} bytes; the length must be above 0."
+            )
+        self._metrics.add(counters.CACHE_REQUESTS)
+        self._metrics.add(counters.CACHE_REQUESTS_ASYNC if is_async else counters.CACHE_REQUESTS_SYNC)
+        if self._blocks.store.committed(block_id) is not None:
+            if not is_async and not request.open_ufs_block_options.ufs_path:
+                self._blocks.keep(block_id)  # see `BlockSource.is_moving`
+            return
+        if not is_async:
+            await self._enqueue(block_id, await self._source(request))
+            return
+        try:
+            source = await self._source(request)
+            # A copy of an overflowed block would be pinned with its file, in a cache that had no space for it.
+            if source.worker or not request.open_ufs_block_options.block_in_ufs_tier:
+                self._add(block_id, source)
+        except InvalidArgument:
+            raise
+        except AlluxioError as error:
+            self._metrics.add(counters.CACHE_FAILED_BLOCKS)
+            log.info("Not cached: %s", error)
+
+    async def _source(self, request: Any) -> BlockSource:
+        options = request.open_ufs_block_options
+        path = options.ufs_path
+        if path:
+            path = (await self._mounts.get(options.mountId)).path_below(path)
+        is_own = request.source_host in self._own_hosts and self._own_port() in (0, request.source_port)
+        worker = "" if is_own else f"{request.source_host}:{request.source_port}"
+        # Clients request spare copies without waiting for them.
+        is_moving = bool(worker) and not path and not getattr(request, "async", True)
+        return BlockSource(request.length, path, options.offset_in_file, options.mountId, worker, options, is_moving)
+
+    async def _enqueue(self, block_id: BlockId, source: BlockSource, *, wait_for_room: bool = False) -> None:
+        """Wait until the block is here."""
+        if self._blocks.store.committed(block_id) is not None:
+            return
+        running = self._wanted.get(block_id)
+        if running is not None:
+            try:
+                await asyncio.wait_for(asyncio.shield(running), WAIT_FOR_OTHER_S)
+            except TimeoutError:
+                raise Cancelled(
+                    f"Another request has been caching block {block_id} for more than {WAIT_FOR_OTHER_S:g} s."
+                ) from None
+            return
+        if wait_for_room:
+            done = self._want(block_id)
+            try:
+                await self._queue.put((block_id, source, done))
+            except asyncio.CancelledError:
+                # Without an end, every later request for the block would wait for this one.
+                done.set_exception(Cancelled(f"The request to cache block {block_id} was cancelled. Try again."))
+                raise
+        else:
+            done = self._add(block_id, source)
+        await asyncio.shield(done)
+
+    def _add(self, block_id: BlockId, source: BlockSource) -> asyncio.Future[None]:
+        running = self._wanted.get(block_id)
+        if running is not None:
+            return running
+        if self._queue.full():
+            self._metrics.add(counters.CACHE_REJECTED_BLOCKS)
+            raise Cancelled(
+                f"{self._queue.maxsize} blocks are waiting to be cached; block {block_id} exceeds this limit. Raise "
+                "alluxio.worker.network.async.cache.manager.queue.max or try again later."
+            )
+        done = self._want(block_id)
+        self._queue.put_nowait((block_id, source, done))
+        return done
+
+    def _want(self, block_id: BlockId) -> asyncio.Future[None]:
+        """Return a future that is done when the block is here; requests for the same block share it."""
+        done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._wanted[block_id] = done
+        done.add_done_callback(lambda _: self._wanted.pop(block_id, None))
+        done.add_done_callback(_retrieve)
+        return done
+
+    async def _work(self) -> None:
+        while True:
+            block_id, source, done = await self._queue.get()
+            self._metrics.active_caching += 1
+            try:
+                await self._fetch(block_id, source)
+                done.set_result(None)
+            except AlluxioError as error:
+                log.warning("Block %d was not cached: %s", block_id, error)
+                self._fail(done, error)
+            except asyncio.CancelledError:
+                self._fail(done, Unavailable(f"Block {block_id} was not cached: the worker is stopping."))
+                raise
+            except Exception as error:
+                log.exception("Block %d was not cached because of an unexpected error", block_id)
+                self._fail(done, Internal(f"Block {block_id} was not cached: {type(error).__name__}: {error}"))
+                if isinstance(error, InvariantViolated):
+                    raise
+            finally:
+                self._metrics.active_caching -= 1
+
+    def _fail(self, done: asyncio.Future[None], error: AlluxioError) -> None:
+        self._metrics.add(counters.CACHE_FAILED_BLOCKS)
+        done.set_exception(error)
+
+    async def _fetch(self, block_id: BlockId, source: BlockSource) -> None:
+        """Copy a block here and report it to the master. Raises the error of the source or of the store."""
+        if self._blocks.store.committed(block_id) is not None:
+            return
+        async with self._reads:
+            block = await self._copy(block_id, source)
+        if block is not None:
+            await self._commit(block)
+            self._metrics.add(counters.CACHE_SUCCEEDED_BLOCKS)
+            self._metrics.add(counters.CACHE_BLOCKS_SIZE, source.length_bytes)
+
+    async def _copy(self, block_id: BlockId, source: BlockSource) -> CommittedBlock | None:
+        """Copy a block here; return None if another stream is writing it."""
+        session = new_session()
+        try:
+            await self._blocks.create(session, block_id, source.length_bytes, pin=source.is_moving)
+        except BlockAlreadyExists:
+            return None
+        try:
+            self._metrics.add(counters.CACHE_REMOTE_BLOCKS if source.worker else counters.CACHE_UFS_BLOCKS)
+            await self._fill(session, block_id, source)
+            return await self._blocks.commit(session, block_id)
+        finally:
+            self._blocks.end_session(session)
+
+    async def _fill(self, session: SessionId, block_id: BlockId, source: BlockSource) -> None:
+        writer = self._blocks.open_writer(session, block_id)
+        pieces = self._from_worker(block_id, source) if source.worker else self._from_ufs(block_id, source)
+        try:
+            async for piece in pieces:
+                await writer.write(piece)
+        finally:
+            writer.close()
+            await pieces.aclose()  # type: ignore[attr-defined]
+        if writer.position != source.length_bytes:
+            raise Unavailable(
+                f"Block {block_id} should have {source.length_bytes} bytes; its source sent {writer.position}."
+            )
+
+    async def _from_ufs(self, block_id: BlockId, source: BlockSource) -> AsyncIterator[bytes]:
+        rest = source.length_bytes
+        opened = await self._ufs_blocks.open(block_id, source.mount_id, source.ufs_path, source.offset_in_file, rest)
+        async with opened:
+            while rest > 0:
+                piece = await opened.read(min(PIECE_BYTES, rest))
+                self._metrics.add(counters.BYTES_READ_PER_UFS, len(piece), opened.mount_uri)
+                rest -= len(piece)
+                yield piece
+            await opened.confirm()
+
+    async def _from_worker(self, block_id: BlockId, source: BlockSource) -> AsyncIterator[bytes]:
+        request = pb.ReadRequest(block_id=block_id, offset=0, length=source.length_bytes, chunk_size=CHUNK_BYTES)
+        if source.ufs_options is not None:
+            request.open_ufs_block_options.CopyFrom(source.ufs_options)
+        channel = Channel(source.worker, self._channel_options)
+        try:
+            stream = await channel.stream(method("alluxio.grpc.block.BlockWorker", "ReadBlock"), REMOTE_READ_TIMEOUT_S)
+            position = 0
+            await stream.write(request)
+            while position < source.length_bytes and (response := await stream.read()) is not None:
+                position += len(response.chunk.data)
+                request.offset_received = position
+                # The sender may have sent everything and closed the stream; then it needs no acknowledgement.
+                await stream.write_unless_ended(request)
+                yield response.chunk.data
+            with suppress(AlluxioError):
+                await stream.done_writing()
+        finally:
+            await channel.close()
+
+
+def _retrieve(done: asyncio.Future[None]) -> None:
+    """Take note of a failure, which `_work` has logged, so that asyncio does not report it as overlooked."""
+    if not done.cancelled():
+        done.exception()

@@ -1,0 +1,101 @@
+"""A block that is written to the under storage because the cache has no space for it.
+
+It belongs to a file that is going to be persisted, and is stored in a folder of that file's mount. Readers find it
+there through any worker. The master reads it when it persists the file, and then deletes it.
+
+Its name there is only its id, which other clusters before the same storage give out, too. So it never replaces a block.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Awaitable, Callable
+
+from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound, OutOfSpace
+from pyalluxio.ids import BlockId
+from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.ufs.ufs_mounts import Mount
+
+CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
+_COMPARED_BYTES = 1 << 20
+
+
+def share_exceeded(block_id: BlockId) -> OutOfSpace:
+    """Return the refusal of a block for which `BlockStore.displaces_too_much` holds."""
+    return OutOfSpace(f"Block {block_id} may not evict others, because its file has half of this worker's cache.")
+
+
+class OverflowedBlock:
+    """The target of one stream."""
+
+    def __init__(
+        self, mount: Mount, block_id: BlockId, full_bytes: int | None, commit: CommitInUfs, metrics: WorkerMetrics
+    ) -> None:
+        """full_bytes  the block size of its file, if that is known"""
+        self._mount = mount
+        self._block_id = block_id
+        self._path = mount.block_path(block_id)
+        self._full_bytes = full_bytes
+        self._commit = commit
+        self._metrics = metrics
+        self._writer: UfsWriter | None = None
+        self._is_committed = False
+        self._checksum = 0
+        self.position = 0
+
+    async def open(self) -> None:
+        self._writer = await self._mount.ufs.create(self._path, CreateOptions())
+
+    async def write(self, data: bytes | memoryview) -> None:
+        if self._writer is None:
+            raise InvalidArgument(f"Block {self._block_id} is full: its file has blocks of {self.position} bytes.")
+        await self._writer.write(data)
+        self._checksum = zlib.crc32(data, self._checksum)
+        self.position += len(data)
+        self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
+        # Clients end the streams of all blocks when they close the file. Each upload would keep its memory until then.
+        if self.position == self._full_bytes:
+            await self.commit()
+
+    async def commit(self) -> None:
+        """Store the block and report it to the master, unless that is done."""
+        if self._is_committed:
+            return
+        assert self._writer is not None, "a stream ends with its first error"
+        try:
+            await self._writer.close(only_new=True)
+        except AlreadyExists:
+            if not await self._is_stored():
+                raise OutOfSpace(
+                    f"The cache has no space for block {self._block_id}, and {self._path} is a block of another "
+                    "cluster that uses the same under storage. Write the file again."
+                ) from None
+        self._writer = None
+        try:
+            await self._commit(self._block_id, self.position)
+        except NotFound:
+            # Its file was deleted, and only the master deletes blocks of files that it knows.
+            await self._mount.ufs.delete_file(self._path)
+            raise
+        self._is_committed = True
+
+    async def _is_stored(self) -> bool:
+        """Return whether the path has these bytes, from a repeated call or from the worker of another copy."""
+        checksum = 0
+        try:
+            async with await self._mount.ufs.open_reader(self._path) as reader:
+                if reader.file_bytes != self.position:
+                    return False
+                while data := await reader.read(_COMPARED_BYTES):
+                    checksum = zlib.crc32(data, checksum)
+        except NotFound:
+            return False
+        return checksum == self._checksum
+
+    async def discard(self) -> None:
+        """Drop the block, unless it is stored."""
+        if self._writer is not None:
+            writer, self._writer = self._writer, None
+            await writer.abort()

@@ -1,0 +1,139 @@
+"""OpenLocalBlock and CreateLocalBlock: clients on this machine access the block's file directly.
+
+The stream is the lock: while it is open, the block cannot be removed, or the client owns the temporary file. A
+half-close ends it successfully, which commits a new block; after any other end a new block is discarded.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from typing import Any
+
+from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
+from pyalluxio.ids import BlockId, SessionId
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.blocks import BlockUnreadable
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.rpc.overflow import share_exceeded
+from pyalluxio.worker.rpc.read_stream import Commit
+from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream, new_session
+
+KEPT_AFTER_FAILURE_S = 60.0
+NOTED_AT_ONCE_MAX = 500
+
+
+class ShortCircuit:
+    """Handles both calls."""
+
+    def __init__(self, blocks: LocalBlocks, commit: Commit, metrics: WorkerMetrics) -> None:
+        self._blocks = blocks
+        self._commit = commit
+        self._metrics = metrics
+
+    async def open_local_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[Any]:
+        """Return the path of a block and keep it locked until the client half-closes."""
+        reader = None
+        self._metrics.active_local += 1
+        try:
+            async for request in requests:
+                if request.readBlockIds:
+                    await self._note_reads(request.readBlockIds)
+                    continue
+                if reader is not None:
+                    raise InvalidArgument("OpenLocalBlock opens one block per stream; this is the second request.")
+                check_block_id(request.block_id, "OpenLocalBlock")
+                block_id = BlockId(request.block_id)
+                try:
+                    reader = await self._blocks.open_for_client(block_id)
+                except BlockUnreadable as error:
+                    # Only this status makes clients use ReadBlock, which can read the under storage instead.
+                    raise BlockDoesNotExist(str(error)) from error
+                if reader is None:
+                    raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
+                self._metrics.add(counters.BLOCKS_ACCESSED)
+                self._metrics.add(counters.BLOCKS_READ_LOCAL)
+                yield pb.OpenLocalBlockResponse(path=reader.path, mayOpenOthers=True)
+        except AlluxioError as error:
+            raise for_stream(error) from error
+        finally:
+            self._metrics.active_local -= 1
+            if reader is not None:
+                reader.close()
+
+    async def _note_reads(self, block_ids: Sequence[int]) -> None:
+        """Count blocks as used that a client has opened by their names; those evicted meanwhile are passed over."""
+        for start in range(0, len(block_ids), NOTED_AT_ONCE_MAX):
+            for block_id in block_ids[start : start + NOTED_AT_ONCE_MAX]:
+                block = self._blocks.store.lock(BlockId(block_id))
+                if block is not None:
+                    self._blocks.unlock(block)
+            await asyncio.sleep(0)
+        self._metrics.add(counters.BLOCKS_ACCESSED, len(block_ids))
+        self._metrics.add(counters.BLOCKS_READ_LOCAL, len(block_ids))
+
+    async def create_local_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[Any]:
+        """Return the path of a new file, reserve more space on request, commit when the client half-closes."""
+        session = new_session()
+        is_kept = False
+        block_id: BlockId | None = None
+        keeps_failed = False
+        self._metrics.active_local += 1
+        try:
+            async for request in requests:
+                if block_id is None:
+                    block_id = BlockId(request.block_id)
+                    keeps_failed = _keeps_failed(request)
+                    path = await self._create(session, block_id, request)
+                    is_source = self._blocks.is_unfinished_in_memory(block_id)
+                    yield pb.CreateLocalBlockResponse(path=path, isSource=is_source or None)
+                elif request.only_reserve_space and request.block_id == block_id:
+                    if request.refusedBytes > 0:
+                        await self._blocks.clear_disk(session, block_id, request.refusedBytes)
+                    else:
+                        await self._blocks.grow(session, block_id, request.space_to_reserve)
+                    yield pb.CreateLocalBlockResponse()
+                else:
+                    raise InvalidArgument(f"CreateLocalBlock creates one block per stream; this one is {block_id}.")
+            if block_id is not None:
+                block = await self._blocks.commit(session, block_id)
+                await self._commit(block)
+                self._metrics.add(counters.BYTES_WRITTEN_DIRECT, block.length_bytes)
+        except ResourceExhausted as error:
+            if keeps_failed:
+                # The client continues in the under storage, and reads the data written so far from here.
+                asyncio.get_running_loop().call_later(KEPT_AFTER_FAILURE_S, self._blocks.end_session, session)
+                is_kept = True
+            raise for_stream(error) from error
+        except AlluxioError as error:
+            raise for_stream(error) from error
+        finally:
+            self._metrics.active_local -= 1
+            if not is_kept:
+                self._blocks.end_session(session)
+
+    async def _create(self, session: SessionId, block_id: BlockId, request: Any) -> str:
+        check_block_id(block_id, "CreateLocalBlock")
+        if request.only_reserve_space:
+            raise InvalidArgument(f"CreateLocalBlock begins with a block id and no reservation; it got {block_id}.")
+        # These clients continue with WriteBlock after a refusal, so the block can overflow into the under storage.
+        if _keeps_failed(request) or (request.pin_on_create and request.HasField("plannedBytes")):
+            file_bytes = request.fileBytes if request.HasField("fileBytes") else None
+            length = max(request.space_to_reserve, request.plannedBytes)
+            if self._blocks.store.displaces_too_much(block_id, length, file_bytes):
+                raise share_exceeded(block_id)
+        return await self._blocks.create(
+            session,
+            block_id,
+            request.space_to_reserve,
+            tier=request.tier,
+            medium=request.medium_type,
+            pin=True,
+            planned_bytes=request.plannedBytes,
+        )
+
+
+def _keeps_failed(request: Any) -> bool:
+    return bool(request.HasField("cleanup_on_failure") and not request.cleanup_on_failure)

@@ -1,0 +1,300 @@
+"""WriteBlock, PutBlock and PutFile: the targets of a block or a file of the under storage; `receiving` has the stream.
+
+A stream writes a file of the under storage (UFS_FILE) or a block. A block of a file that is going to be persisted moves
+to the under storage when this worker has no space for it (`overflow`). Official clients ask for that with the type
+UFS_FALLBACK_BLOCK; with ALLUXIO_BLOCK it happens if the master supports it. The stream only ends with OK after the
+master knows the block.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from typing import Any
+
+from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted
+from pyalluxio.ids import BlockId, file_id_of_block
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
+from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.block_source import BlockSource
+from pyalluxio.worker.disk.local_blocks import BlockWriter, LocalBlocks
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_exceeded
+from pyalluxio.worker.rpc.read_stream import Commit
+from pyalluxio.worker.rpc.receiving import Target, receive_block
+from pyalluxio.worker.rpc.stream_calls import check_block_id, new_session
+from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block
+from pyalluxio.worker.ufs.publishing import AskMaster, Publisher
+from pyalluxio.worker.ufs.ufs_file import UfsFile
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+log = logging.getLogger(__name__)
+
+RESERVE_BYTES_DEFAULT = 1 << 20
+_COPY_BYTES = 8 << 20
+
+
+class WriteStreams:
+    """Handles WriteBlock, PutBlock, PutFile, LinkBlock and StoreBlocks."""
+
+    def __init__(
+        self,
+        blocks: LocalBlocks,
+        mounts: UfsMounts,
+        commit: Commit,
+        commit_in_ufs: CommitInUfs,
+        metrics: WorkerMetrics,
+        ask_master: AskMaster | None = None,
+        commit_small: Commit | None = None,
+    ) -> None:
+        """
+        ask_master    calls the master that permits the publication; None publishes without one
+        commit_small  is used instead of `commit` for PutBlock
+        """
+        self._publisher = None if ask_master is None else Publisher(ask_master)
+        self._blocks = blocks
+        self._mounts = mounts
+        self._commit = commit
+        self._commit_small = commit_small or commit
+        self._commit_in_ufs = commit_in_ufs
+        self._metrics = metrics
+        self.head_starts = HeadStarts(blocks, mounts, metrics, self._publisher)
+
+    def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
+        """`requests` are serialized WriteRequest messages."""
+        return receive_block(requests, self.opened, self.count_received)
+
+    @asynccontextmanager
+    async def opened(self, command: Any) -> AsyncIterator[Target]:
+        """Give the target of a stream's first command; what it has not committed is discarded afterwards."""
+        self._metrics.active_writes += 1
+        try:
+            target = await self._open(command)
+            try:
+                yield target
+            finally:
+                await target.discard()
+        finally:
+            self._metrics.active_writes -= 1
+
+    def count_received(self, length: int) -> None:
+        self._metrics.add(counters.BYTES_WRITTEN_REMOTE, length)
+
+    async def put_block(self, request: Any, call: Any) -> Any:
+        """Write and commit a block that has arrived in one message."""
+        if not request.HasField("id") or not request.data:
+            raise InvalidArgument("PutBlock needs the id of a block, and at least one byte.")
+        check_block_id(request.id, "PutBlock")
+        data = memoryview(request.data)
+        command = pb.WriteRequestCommand(
+            id=request.id,
+            tier=request.tier,
+            medium_type=request.mediumType,
+            space_to_reserve=len(data),
+            fileBytes=len(data),
+        )
+        target = await self._open_block(command, self._commit_small, may_wait=not request.isWrittenThrough)
+        self._metrics.active_writes += 1
+        try:
+            await target.write(data)
+            if not request.isLocal:
+                self._metrics.add(counters.BYTES_WRITTEN_REMOTE, len(data))
+            await target.commit()
+        finally:
+            self._metrics.active_writes -= 1
+            await target.discard()
+        return PutBlockResponse()
+
+    async def put_file(self, request: Any, call: Any) -> Any:
+        """Write and publish a file of the under storage that has arrived in one message."""
+        if request.command.type != pb.UFS_FILE:
+            raise InvalidArgument("PutFile needs the command of a file in the under storage; use PutBlock for a block.")
+        async with self.opened(request.command) as target:
+            await target.write(memoryview(request.data))
+            self.count_received(target.position)
+            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+
+    async def link_block(self, request: Any, call: Any) -> Any:
+        """Commit a block with the content of another one."""
+        for block_id in (request.id, request.sourceId):
+            check_block_id(block_id, "LinkBlock")
+        block_id = BlockId(request.id)
+        block = self._blocks.store.committed(block_id)  # if the call is repeated
+        if block is None or block.length_bytes != request.length:
+            block = await self._blocks.link(new_session(), block_id, BlockId(request.sourceId), request.length)
+        await self._commit(block)
+        return LinkBlockResponse()
+
+    async def store_blocks(self, request: Any, call: Any) -> Any:
+        """Write and publish a file of the under storage that consists of blocks of this worker."""
+        if request.command.type != pb.UFS_FILE:
+            raise InvalidArgument("StoreBlocks needs the command of a file in the under storage.")
+        async with self.opened(request.command) as target:
+            assert isinstance(target, UfsFile)
+            target.length_bytes = request.length
+            stored_count = await self.head_starts.hand_over(request.headStart, request.blockIds, target)
+            for block_id in request.blockIds[stored_count:]:
+                await append_block(self._blocks, block_id, target.write)
+            if target.position != request.length:
+                raise InvalidArgument(f"StoreBlocks names {request.length} bytes; its blocks have {target.position}.")
+            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+
+    async def _open(self, command: Any) -> NewBlock | UfsFile:
+        if command.type == pb.UFS_FILE:
+            options = command.create_ufs_file_options
+            mount = await self._mounts.get(options.mount_id)
+            path = mount.path_below(options.ufs_path)
+            file_id = options.file_id if options.HasField("file_id") else None
+            publication = None
+            if self._publisher is not None:
+                publication = await self._publisher.begin(options.mount_id, path, file_id)
+            return UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
+        if not command.HasField("id"):
+            raise InvalidArgument("WriteBlock has no block; set the command's id.")
+        check_block_id(command.id, "WriteBlock")
+        return await self._open_block(command, self._commit)
+
+    async def _open_block(self, command: Any, commit: Commit, *, may_wait: bool = True) -> NewBlock:
+        block_id = BlockId(command.id)
+        may_overflow = command.pin_on_create or command.type == pb.UFS_FALLBACK_BLOCK
+        target = NewBlock(self._blocks, commit, partial(self._overflow, command) if may_overflow else None)
+        length = command.space_to_reserve if command.HasField("space_to_reserve") else RESERVE_BYTES_DEFAULT
+        file_bytes = command.fileBytes if command.HasField("fileBytes") else None
+        try:
+            if command.type == pb.UFS_FALLBACK_BLOCK and command.create_ufs_block_options.bytes_in_block_store > 0:
+                await target.take_over(block_id, command.create_ufs_block_options.bytes_in_block_store)
+                return target
+            if may_overflow and self._blocks.store.displaces_too_much(block_id, length, file_bytes):
+                with suppress(ResourceExhausted):  # then evicting is better than failing
+                    await target.overflow(share_exceeded(block_id))
+                    return target
+            session = new_session()
+            try:
+                await self._blocks.create(
+                    session,
+                    block_id,
+                    # Clients that do not know the length ask for a whole block, and most of them need much less.
+                    min(length, RESERVE_BYTES_DEFAULT) if file_bytes is None else length,
+                    tier=command.tier,
+                    medium=command.medium_type,
+                    pin=True,
+                    planned_bytes=length,
+                    may_wait=may_wait,
+                )
+            except ResourceExhausted as refusal:
+                await target.overflow(refusal)
+            else:
+                target.writer = self._blocks.open_writer(session, block_id)
+        except BaseException:
+            await target.discard()
+            raise
+        return target
+
+    async def _overflow(self, command: Any) -> OverflowedBlock | None:
+        """Return the place of a block in the under storage; None if it must not go there."""
+        block_id = BlockId(command.id)
+        info = await self._blocks.overflowing_file(file_id_of_block(block_id))
+        if command.type == pb.UFS_FALLBACK_BLOCK:
+            mount_id = command.create_ufs_block_options.mount_id
+        elif info is not None:
+            mount_id = info.mountId
+        else:
+            return None
+        mount, full_bytes = await self._mounts.get(mount_id), None if info is None else info.blockSizeBytes
+        return OverflowedBlock(mount, block_id, full_bytes, self._commit_in_ufs, self._metrics)
+
+
+class NewBlock:
+    """A block of this worker; if it may, it continues in the under storage when there is no space for it."""
+
+    def __init__(
+        self, blocks: LocalBlocks, commit: Commit, overflow: Callable[[], Awaitable[OverflowedBlock | None]] | None
+    ) -> None:
+        self._blocks = blocks
+        self._commit = commit
+        self._overflow = overflow
+        self.writer: BlockWriter | None = None  # None once it has overflowed
+        self._overflowed: OverflowedBlock | None = None
+
+    @property
+    def position(self) -> int:
+        return (self.writer or self._there).position
+
+    @property
+    def _there(self) -> OverflowedBlock:
+        assert self._overflowed is not None, "a block is here or in the under storage"
+        return self._overflowed
+
+    async def take_over(self, block_id: BlockId, length: int) -> None:
+        """Continue a block whose first `length` bytes another stream wrote to its temporary file here."""
+        block = self._blocks.store.temporary(block_id)
+        if block is None:
+            raise InvalidArgument(f"Block {block_id} has no {length} bytes on this worker to continue from.")
+        self.writer = self._blocks.open_writer(block.session_id, block_id)
+        self.writer.position = length
+        await self.overflow(OutOfSpace(f"This worker has no space for block {block_id}."))
+
+    async def write(self, data: memoryview) -> None:
+        if self.writer is not None:
+            await self.overflowing(self.writer.write(data))
+        if self.writer is None:
+            await self._there.write(data)
+
+    async def overflowing(self, step: Awaitable[None]) -> None:
+        """Await a step of `writer` that needs space, and move the block to the under storage if there is none."""
+        try:
+            await step
+        except ResourceExhausted as refusal:
+            await self.overflow(refusal)
+
+    async def overflow(self, refusal: ResourceExhausted) -> None:
+        """Move the bytes written so far to the under storage. Raises the refusal if that is not possible."""
+        try:
+            self._overflowed = None if self._overflow is None else await self._overflow()
+            if self._overflowed is not None:
+                await self._overflowed.open()
+                await self._move(self._overflowed)
+        except InvalidArgument:
+            raise
+        except AlluxioError as error:
+            raise OutOfSpace(f"{refusal} The block cannot go to the under storage either: {error}") from error
+        if self._overflowed is None:
+            raise refusal
+        log.info("A block is written to the under storage: %s", refusal)
+        self._discard_local()
+
+    async def _move(self, there: OverflowedBlock) -> None:
+        local = self.writer
+        while local is not None and there.position < local.position:
+            data = await local.read(there.position, min(_COPY_BYTES, local.position - there.position))
+            if not data:
+                raise InvalidArgument(f"Block {local.block_id} has {there.position} bytes here, not {local.position}.")
+            await there.write(data)
+
+    async def flush(self) -> None:
+        """Do nothing: written bytes are already in their target."""
+
+    async def commit(self) -> str | None:
+        if self.writer is None:
+            await self._there.commit()
+            return None
+        self.writer.close()
+        block = await self._blocks.commit(self.writer.session_id, self.writer.block_id)
+        # If the master fails, the block stays: the client retries, or a heartbeat reports it.
+        await self._commit(block)
+        return None
+
+    async def discard(self) -> None:
+        self._discard_local()
+        if self._overflowed is not None:
+            await self._overflowed.discard()
+
+    def _discard_local(self) -> None:
+        if self.writer is not None:
+            local, self.writer = self.writer, None
+            local.close()
+            self._blocks.end_session(local.session_id)

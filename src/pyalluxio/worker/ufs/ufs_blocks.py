@@ -1,0 +1,129 @@
+"""Blocks read from the under storage: all bytes are from the version of the file that the master knows.
+
+The file is compared when it is opened, each piece is checked for a change in place, and a copy is kept only if the file
+still has its path. A difference ends the read with OUT_OF_RANGE, upon which clients ask the master again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from types import TracebackType
+from typing import TypeVar
+
+from pyalluxio.errors import BlockDoesNotExist, UfsFileChanged, UfsFileDoesNotExist
+from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
+from pyalluxio.ufs import UfsReader
+from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
+from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
+
+_Data = TypeVar("_Data", bound=bytes | memoryview)
+
+
+class UfsBlocks:
+    """Opens blocks that are in the under storage."""
+
+    def __init__(self, mounts: UfsMounts, files: KnownFiles) -> None:
+        self._mounts = mounts
+        self._files = files
+
+    async def is_bucket(self, mount_id: int) -> bool:
+        """Return whether a mount is an object store, which limits the speed of each connection."""
+        return (await self._mounts.get(mount_id)).ufs.is_object_store
+
+    async def open(
+        self, block_id: BlockId, mount_id: int, ufs_path: str, offset_in_file: int, length: int
+    ) -> UfsBlockReader:
+        """Open `length` bytes of the file that a block belongs to.
+
+        ufs_path  the client's path; empty for a block that is stored there separately, since no worker had space for it
+
+        Raises:   BlockDoesNotExist: there is no such file.  UfsFileChanged: the master knows another version.
+        """
+        mount = await self._mounts.get(mount_id)
+        path = mount.path_below(ufs_path) if ufs_path else mount.block_path(block_id)
+        opened_at_s = self._files.clock()
+        try:
+            source = await mount.ufs.open_reader(path, offset_in_file, length)
+        except UfsFileDoesNotExist as error:
+            if ufs_path:
+                # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.
+                await self._files.look_for_missing(file_id_of_block(block_id), path)
+            elif (stored := await self._files.stored(file_id_of_block(block_id))) is not None:
+                # The client opened the file before it was persisted, after which the separate block was deleted.
+                begin = sequence_number(block_id) * stored.stored_block_bytes
+                return await self.open(block_id, mount_id, stored.ufs_path, begin + offset_in_file, length)
+            raise BlockDoesNotExist(
+                f"Block {block_id} is neither on this worker nor in the under storage: {error}"
+            ) from error
+        try:
+            checked = await self._files.check(file_id_of_block(block_id), path, source) if ufs_path else None
+            reader = UfsBlockReader(self._files, checked, source, path, mount.uri, opened_at_s)
+            if source.file_bytes < offset_in_file + length:
+                raise _too_short(path, f"{source.file_bytes} bytes, and {length} at {offset_in_file} are wanted")
+        except BaseException:
+            await source.close()
+            raise
+        return reader
+
+
+class UfsBlockReader:
+    """A position in a block that is in the under storage. Close it."""
+
+    def __init__(
+        self,
+        files: KnownFiles,
+        checked: Checked | None,
+        source: UfsReader,
+        path: str,
+        mount_uri: str,
+        opened_at_s: float,
+    ) -> None:
+        self.mount_uri = mount_uri
+        self.version = (source.file_bytes, source.content_hash)
+        self._files = files
+        self._checked = checked
+        self._source = source
+        self._path = path
+        self._opened_at_s = opened_at_s
+
+    async def read(self, length: int) -> bytes:
+        """Return exactly the next `length` bytes.
+
+        Raises:   UfsFileChanged: the file was changed meanwhile, which was reported to the master.
+        """
+        return await self._at_least(length, self._source.read(length))
+
+    async def read_some(self, length_max: int) -> bytes | memoryview:
+        """Return 1 to `length_max` of the next bytes, without copying them; raises as `read`."""
+        return await self._at_least(1, self._source.read_some(length_max))
+
+    async def _at_least(self, length: int, reading: Awaitable[_Data]) -> _Data:
+        try:
+            data = await reading
+            if len(data) < length:
+                raise _too_short(self._path, "it ended before the length that it had when it was opened")
+        except UfsFileChanged:
+            if self._checked is not None:
+                await self._files.report(self._checked)
+            raise
+        return data
+
+    async def confirm(self) -> None:
+        """Check that the data may be kept as a copy of the block. Raises UfsFileChanged: it may not."""
+        if self._checked is not None:
+            await self._files.confirm(self._checked, self._opened_at_s)
+
+    async def close(self) -> None:
+        await self._source.close()
+
+    async def __aenter__(self) -> UfsBlockReader:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()
+
+
+def _too_short(path: str, what: str) -> UfsFileChanged:
+    return UfsFileChanged(f"Under storage file {path} is shorter than on the master ({what}): it changed meanwhile.")

@@ -1,0 +1,110 @@
+"""A file that a worker writes through to the under storage for a client."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pyalluxio.errors import AlreadyExists
+from pyalluxio.ids import BlockId
+from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.block_source import BlockSource
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.ufs.publishing import Publication
+from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
+
+
+class UfsFile:
+    """A file of the under storage, created with its first byte or, empty, at the end."""
+
+    def __init__(
+        self,
+        mount: Mount,
+        path: str,
+        options: Any,
+        metrics: WorkerMetrics,
+        publication: Publication | None,
+        source: BlockSource,
+    ) -> None:
+        """publication  the publication at the master; None if the master leaves it to the worker"""
+        self._mount = mount
+        self._path = path
+        self._options = options
+        self._publication = publication
+        self._source = source
+        self._metrics = metrics
+        self._writer: UfsWriter | None = None
+        self.position = 0
+        self.length_bytes: int | None = None  # of the whole file, if that is known before its first byte
+
+    async def write(self, data: memoryview) -> None:
+        self._source.close()
+        await self._append(data)
+
+    async def _append(self, data: memoryview) -> None:
+        if self._writer is None:
+            self._writer = await self._create()
+        await self._writer.write(data)
+        self.position += len(data)
+        self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
+
+    async def copy(self, part: Any) -> None:
+        async for piece in self._source.pieces(BlockId(part.block_id), part.offset_in_file, part.length):
+            await self._append(memoryview(piece))
+
+    async def _create(self) -> UfsWriter:
+        return await self._mount.ufs.create(self._path, self._wanted())
+
+    def _wanted(self) -> CreateOptions:
+        options = self._options
+        mode = options.mode & 0o777 if options.HasField("mode") else 0o644
+        unfinished = "" if self._publication is None else self._publication.unfinished_path
+        return CreateOptions(
+            options.owner, options.group, mode, unfinished_path=unfinished, length_bytes=self.length_bytes
+        )
+
+    async def continue_from(self, writer: UfsWriter, mount: Mount, path: str, position: int) -> bool:
+        """Take over a writer for `path` that has the first bytes of this file; return whether that is possible."""
+        if mount is not self._mount:
+            return False
+        # The key of an upload is fixed when it begins, and an object has no owner.
+        is_ready = mount.ufs.is_object_store and is_same_path(path, self._path)
+        if not (is_ready or await writer.redirect(self._path, self._wanted())):
+            return False
+        self._writer, self.position = writer, position
+        return True
+
+    async def flush(self) -> None:
+        """Do nothing: the file is only published when it is complete."""
+
+    async def commit(self) -> str | None:
+        if self._writer is None:
+            self._writer = await self._create()
+        if self._publication is None:
+            content_hash = await self._publish()
+        else:
+            async with self._publication.agreed() as published:
+                content_hash = await self._publish(only_new=published.only_new)
+                published.length_bytes, published.content_hash = self.position, content_hash
+        return content_hash if self._mount.ufs.is_object_store else None
+
+    async def _publish(self, *, only_new: bool = False) -> str | None:
+        writer, self._writer = self._writer, None
+        assert writer is not None, "published once"
+        try:
+            return await writer.close(only_new=only_new)
+        except AlreadyExists as error:
+            await writer.abort()
+            raise AlreadyExists(
+                f"{self._path} already exists: another program has stored it, and it is not replaced. Sync the "
+                "metadata of that path, or write with `overwrite`."
+            ) from error
+        except BaseException:
+            await writer.abort()
+            raise
+
+    async def discard(self) -> None:
+        self._source.close()
+        if self._writer is not None:
+            writer, self._writer = self._writer, None
+            await writer.abort()

@@ -1,0 +1,118 @@
+"""The under storages that this worker uses, by mount id, requested from the master at the first use."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from pyalluxio import ufs
+from pyalluxio.errors import InvalidArgument, NotFound
+from pyalluxio.ufs import Ufs
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.reserved_paths import overflow_path
+from pyalluxio.worker.ufs.shared_folder import UNKNOWN_FOLDER, MastersFolder, SharedFolder
+
+if TYPE_CHECKING:
+    from pyalluxio.conf import Configuration
+
+
+class MountInfo(Struct, frozen=True):
+    """The master's record of a mount."""
+
+    uri: str
+    properties: Mapping[str, str]
+    folder: MastersFolder = UNKNOWN_FOLDER
+
+
+class Mount(Struct, frozen=True):
+    """One mount, ready for use."""
+
+    uri: str
+    ufs: Ufs
+
+    def block_path(self, block_id: int) -> str:
+        """Return the path of a block that did not fit into any worker."""
+        return overflow_path(self.uri, block_id)
+
+    def path_below(self, ufs_path: str) -> str:
+        """Return the path from a client, without `.` and `..`.
+
+        Raises:   InvalidArgument: it is not below this mount; a client must not reach the rest of this machine.
+        """
+        place, names = _parted(ufs_path)
+        root, root_names = _parted(self.uri)
+        if place != root or names[: len(root_names)] != root_names or len(names) == len(root_names):
+            raise InvalidArgument(
+                f"The under storage path {ufs_path!r} is not below {self.uri}, the address of its "
+                "mount; paths outside it are refused."
+            )
+        if {".", ".."}.isdisjoint(ufs_path.split("/")):
+            return ufs_path  # unchanged: an object's key may contain empty names
+        return f"{place}/{'/'.join(names)}"
+
+
+def is_same_path(one: str, other: str) -> bool:
+    """Return whether two spellings name one path of an under storage."""
+    return one == other or _parted(one) == _parted(other)
+
+
+def _parted(path: str) -> tuple[str, list[str]]:
+    """Return the root of a path (`scheme://authority`, empty for this machine) and its names, `..` resolved."""
+    scheme, separator, rest = path.partition("://")
+    if not separator or "/" in scheme:
+        scheme, rest = ("file", path.removeprefix("file:")) if path.startswith("file:/") else ("", path)
+    place = ""
+    if scheme not in ("", "file"):
+        authority, _, rest = rest.partition("/")
+        place = f"{scheme}://{authority}"
+    elif not rest.startswith("/"):
+        raise InvalidArgument(f"The under storage path {path!r} is not absolute.")
+    names: list[str] = []
+    for name in rest.split("/"):
+        if name == "..":
+            del names[-1:]
+        elif name not in ("", "."):
+            names.append(name)
+    return place, names
+
+
+class UfsMounts:
+    """Mounts by id, cached until the process ends: ids are never reused."""
+
+    def __init__(self, ask_master: Callable[[int], Awaitable[MountInfo]], conf: Configuration | None = None) -> None:
+        self._ask_master = ask_master
+        self._conf = conf
+        self._mounts: dict[int, Mount] = {}
+        self._locks: dict[int, asyncio.Lock] = {}
+
+    async def get(self, mount_id: int) -> Mount:
+        """Return a mount. Raises NotFound if the master does not know the id, and the errors of the request."""
+        mount = self._mounts.get(mount_id)
+        if mount is not None:
+            return mount
+        async with self._locks.setdefault(mount_id, asyncio.Lock()):
+            mount = self._mounts.get(mount_id)
+            if mount is None:
+                info = await self._ask_master(mount_id)
+                if not info.uri:
+                    raise NotFound(f"Mount {mount_id} no longer exists: it was unmounted.")
+                mount = Mount(info.uri, self._open(mount_id, info))
+                self._mounts[mount_id] = mount
+        self._locks.pop(mount_id, None)
+        return mount
+
+    def _open(self, mount_id: int, info: MountInfo) -> Ufs:
+        async def ask() -> MastersFolder:
+            return (await self._ask_master(mount_id)).folder
+
+        storage = ufs.open(info.uri, dict(info.properties), self._conf)
+        if isinstance(storage, LocalUfs):
+            return SharedFolder(info.uri, info.folder, ask)
+        return storage
+
+    async def close(self) -> None:
+        for mount in self._mounts.values():
+            await mount.ufs.close()
