@@ -30,7 +30,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from pyalluxio.processes import proc, ready
+from pyalluxio.processes.local import proc, ready
 
 ROOT = Path(__file__).resolve().parent.parent
 PEER = ROOT / "tests/peer"

@@ -39,7 +39,7 @@ from pyalluxio.journal.entries import (  # noqa: E402
     InodeFileEntry,
     UpdateInodeEntry,
 )
-from pyalluxio.processes.backup_source import SOURCE  # noqa: E402
+from pyalluxio.processes.master.backup_source import SOURCE  # noqa: E402
 
 FOLDER_FILES = 1_000
 FOLDER = "date=00000"

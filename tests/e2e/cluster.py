@@ -14,7 +14,7 @@ from typing import Any
 
 from pyalluxio.client import FileSystem
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.processes import handover, ready
+from pyalluxio.processes.local import handover, ready
 from tests.ports import free_port
 from tests.waiting import wait_until
 

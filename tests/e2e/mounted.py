@@ -21,7 +21,7 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio.fuse import mount_table
-from pyalluxio.processes import proc
+from pyalluxio.processes.local import proc
 from tests.e2e.cluster import COMMAND_TIMEOUT_S, environment
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -17,7 +17,7 @@ import pytest
 from boto3.s3.transfer import TransferConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
-from pyalluxio.processes import proc
+from pyalluxio.processes.local import proc
 from tests.e2e import cluster, proxy, quorum
 from tests.e2e.cluster import Cluster
 from tests.e2e.proxy import MB, content, keys_of, refused

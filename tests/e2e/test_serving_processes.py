@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated
-from pyalluxio.processes import proc, ready
+from pyalluxio.processes.local import proc, ready
 from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.frames import data_of_read_response, write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb

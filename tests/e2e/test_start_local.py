@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.processes import proc, ready
+from pyalluxio.processes.local import proc, ready
 from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]

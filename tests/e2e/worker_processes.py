@@ -11,7 +11,7 @@ import urllib.request
 from contextlib import suppress
 from pathlib import Path
 
-from pyalluxio.processes import proc, ready
+from pyalluxio.processes.local import proc, ready
 from tests.e2e.cluster import HOST, ServerProcess
 from tests.waiting import wait_until
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import handover
+from pyalluxio.processes.local import handover
 
 # The first words of a 2.9 command, and their equivalent here.
 NAMES_OF_2_9: dict[tuple[str, ...], list[str]] = {

@@ -19,7 +19,7 @@ from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
 from pyalluxio.fuse import device, mount_table, options
 from pyalluxio.fuse.options import MountOptions
-from pyalluxio.processes import background, proc
+from pyalluxio.processes.local import background, proc
 
 # Beyond `connect_timeout`: imports on a slow host, and fusermount.
 START_TIMEOUT_S = 90.0

@@ -94,8 +94,8 @@ def force_quorum(invocation: Invocation, yes: bool) -> None:
       alluxio journal force-quorum
     """
     from pyalluxio.journal.quorum import forced_recovery
-    from pyalluxio.processes import force_quorum as forcing
     from pyalluxio.processes import installation
+    from pyalluxio.processes.setup import force_quorum as forcing
 
     cluster_folder.require_none("has all its masters on this host: `process start local` starts those that are missing")
     conf = invocation.configuration("master")

@@ -77,7 +77,7 @@ def _verify_journal(invocation: Invocation, folder: Path) -> dict[str, Any]:
     from pyalluxio.journal.disk import official_snapshot
     from pyalluxio.journal.disk.dump import JournalDump
     from pyalluxio.journal.entries import PrimacyMarker
-    from pyalluxio.processes import official_journal
+    from pyalluxio.processes.setup import official_journal
     from pyalluxio.raft.messages import EntryKind
 
     dump = JournalDump.of(folder)

@@ -18,7 +18,7 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import LazyGroup, Place
 from pyalluxio.errors import AlluxioError
 from pyalluxio.obs.request_id import Named, current_request, new_id
-from pyalluxio.processes import handover
+from pyalluxio.processes.local import handover
 
 INTERRUPTED = 130
 

@@ -32,11 +32,12 @@ from pyalluxio.conf import Configuration, properties_file, validate
 from pyalluxio.conf.masked import masked
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
-from pyalluxio.processes import backup_source, proc, starting
-from pyalluxio.processes import format as formatting
-from pyalluxio.processes.local_process import STOP_TIMEOUT_S, LocalProcess, StartFailed, WasRemoved, make_folder
-from pyalluxio.processes.proc import Identity
-from pyalluxio.processes.starting import Outcome, Port, Report
+from pyalluxio.processes.local import proc, starting
+from pyalluxio.processes.local.local_process import STOP_TIMEOUT_S, LocalProcess, StartFailed, WasRemoved, make_folder
+from pyalluxio.processes.local.proc import Identity
+from pyalluxio.processes.local.starting import Outcome, Port, Report
+from pyalluxio.processes.master import backup_source
+from pyalluxio.processes.setup import format as formatting
 from pyalluxio.wire.tls import Tls
 
 HOST = "127.0.0.1"

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from pyalluxio.cli import main
-from pyalluxio.processes import handover
+from pyalluxio.processes.local import handover
 
 Run = Callable[..., tuple[int, str, str]]
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.processes import copying
-from pyalluxio.processes.host_files import Host
+from pyalluxio.processes.hosts import copying
+from pyalluxio.processes.hosts.host_files import Host
 from tests.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 

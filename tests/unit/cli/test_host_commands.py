@@ -11,8 +11,8 @@ import pytest
 
 from pyalluxio.cli.cluster import os_cache, process_watch
 from pyalluxio.errors import Unavailable
-from pyalluxio.processes import ready
-from pyalluxio.processes.local_process import LocalProcess
+from pyalluxio.processes.local import ready
+from pyalluxio.processes.local.local_process import LocalProcess
 from tests.unit.cli.conftest import Run
 from tests.waiting import wait_until
 

@@ -13,7 +13,7 @@ import pytest
 from pyalluxio import __version__
 from pyalluxio.cli import main
 from pyalluxio.cli.lazy import LazyGroup
-from pyalluxio.processes import handover
+from pyalluxio.processes.local import handover
 from tests.unit.cli.conftest import Run
 
 

@@ -12,10 +12,11 @@ import pytest
 from pyalluxio.cli.cluster import process
 from pyalluxio.conf.host import Machine
 from pyalluxio.journal.disk.format import is_formatted
-from pyalluxio.processes import local_cluster, proc
+from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
+from pyalluxio.processes.local.starting import Outcome, Report
 from pyalluxio.processes.local_cluster import LocalCluster
-from pyalluxio.processes.local_process import LocalProcess, StartFailed
-from pyalluxio.processes.starting import Outcome, Report
 from tests.configuration import conf_of
 from tests.unit.cli.conftest import Run
 

@@ -10,8 +10,8 @@ import pytest
 from rich.console import Console
 
 from pyalluxio.cli.cluster.host_table import LiveTable
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import Job, Result
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, Result
 from tests.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 

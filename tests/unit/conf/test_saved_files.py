@@ -11,7 +11,7 @@ import pytest
 
 from pyalluxio.cli import name_lists
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import host_files
+from pyalluxio.processes.hosts import host_files
 from pyalluxio.proxy.access_keys import AccessKeys, Key
 from pyalluxio.web.accounts import Accounts
 from tests.configuration import conf_of

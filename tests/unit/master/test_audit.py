@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio.errors import AccessDenied, AlluxioError, Unavailable
 from pyalluxio.master.rpc.audit_log import FILE_NAME, AuditLog
-from pyalluxio.processes.file_handlers import file_handlers
+from pyalluxio.processes.master.file_handlers import file_handlers
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import PMode
 from pyalluxio.wire.handlers import Call, Handler

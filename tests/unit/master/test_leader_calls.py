@@ -12,7 +12,7 @@ import pytest
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, Unavailable
 from pyalluxio.ids import Index
 from pyalluxio.master.commit import confirmation
-from pyalluxio.processes.file_handlers import file_handlers
+from pyalluxio.processes.master.file_handlers import file_handlers
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity

@@ -11,7 +11,7 @@ from pyalluxio.errors import AccessDenied, FailedPrecondition, SafeMode, Unavail
 from pyalluxio.master.blocks import lost_file_watch
 from pyalluxio.master.ops import block_records
 from pyalluxio.path import beside
-from pyalluxio.processes.master_gauges import own_counters
+from pyalluxio.processes.master.master_gauges import own_counters
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import ASYNC_THROUGH, DAY_MS, Disk, Harness

@@ -27,7 +27,7 @@ from pyalluxio.master.state.acl import plain
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import BLOCKS, INODES, PINNED, TTL
 from pyalluxio.path import beside
-from pyalluxio.processes.master_gauges import (
+from pyalluxio.processes.master.master_gauges import (
     clear_counters,
     job_counters,
     job_gauges,

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.processes import health
-from pyalluxio.processes.local_process import LocalProcess
+from pyalluxio.processes.local import health
+from pyalluxio.processes.local.local_process import LocalProcess
 
 # Announces itself as the real ones do; stops at SIGTERM unless it is stubborn.
 SERVER = """

@@ -8,7 +8,8 @@ import pytest
 
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.processes import backup_source, installation
+from pyalluxio.processes import installation
+from pyalluxio.processes.master import backup_source
 from tests.configuration import conf_of
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.errors import ConfigurationError, FailedPrecondition, Unavailable
 from pyalluxio.journal.disk.format import is_formatted
-from pyalluxio.processes.first_start import FirstStart
+from pyalluxio.processes.setup.first_start import FirstStart
 from tests.configuration import conf_of
 from tests.ports import free_port
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.errors import Unavailable, Unimplemented
 from pyalluxio.journal.quorum.survivors import Answer
-from pyalluxio.processes.force_quorum import answers_of, witnesses
+from pyalluxio.processes.setup.force_quorum import answers_of, witnesses
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from tests.configuration import conf_of

@@ -14,8 +14,8 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.journal.disk.folder import JournalFolder
 from pyalluxio.master.commit.applied import write_applied
 from pyalluxio.master.metastore.durable_state import DurableState
-from pyalluxio.processes import format as formatting
-from pyalluxio.processes.local_process import LocalProcess
+from pyalluxio.processes.local.local_process import LocalProcess
+from pyalluxio.processes.setup import format as formatting
 from pyalluxio.raft.messages import Entry, EntryKind
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.store import Location

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import host_files
+from pyalluxio.processes.hosts import host_files
 from tests.configuration import conf_of
 
 

@@ -7,10 +7,10 @@ import socket
 
 import pytest
 
-from pyalluxio.processes import job_port
 from pyalluxio.processes.installation import JOB_PORT, job_port_of
-from pyalluxio.processes.job_port import JobPort
-from pyalluxio.processes.starting import Port
+from pyalluxio.processes.local.starting import Port
+from pyalluxio.processes.master import job_port
+from pyalluxio.processes.master.job_port import JobPort
 from pyalluxio.wire.server import Server
 from tests.configuration import conf_of
 from tests.ports import free_port

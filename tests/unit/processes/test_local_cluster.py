@@ -14,9 +14,10 @@ import pytest
 
 from pyalluxio.cli.cluster import process
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
-from pyalluxio.processes import local_cluster, proc, starting
-from pyalluxio.processes.local_process import StartFailed
-from pyalluxio.processes.proc import Identity
+from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import proc, starting
+from pyalluxio.processes.local.local_process import StartFailed
+from pyalluxio.processes.local.proc import Identity
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ import pytest
 from pyalluxio import __version__
 from pyalluxio.cli.cluster import process_status
 from pyalluxio.errors import Unavailable
-from pyalluxio.processes import health
-from pyalluxio.processes.local_process import LocalProcess, StartFailed
+from pyalluxio.processes.local import health
+from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
 from tests.configuration import conf_of
 from tests.unit.processes.conftest import MakeProcess
 
@@ -98,7 +98,7 @@ def test_the_reason_of_a_process_that_ends_at_once(make_process: MakeProcess, mo
         os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
         return None
 
-    monkeypatch.setattr("pyalluxio.processes.local_process.proc.start_ticks", look_late)
+    monkeypatch.setattr("pyalluxio.processes.local.local_process.proc.start_ticks", look_late)
     with pytest.raises(StartFailed, match="init format"):
         make_process("fails").start()
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import many_hosts, ssh
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import Job, ManyHosts, Result, Watcher
+from pyalluxio.processes.hosts import many_hosts, ssh
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result, Watcher
 from tests.configuration import conf_of
 from tests.fake_ssh import FakeSsh
 from tests.waiting import wait_until

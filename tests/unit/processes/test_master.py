@@ -10,8 +10,9 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, JournalNotFormatted
 from pyalluxio.journal.options import JournalOptions
-from pyalluxio.processes import master, ready
-from pyalluxio.processes.master import MasterProcess, hand_over, rpc_addresses
+from pyalluxio.processes.local import ready
+from pyalluxio.processes.master import master
+from pyalluxio.processes.master.master import MasterProcess, hand_over, rpc_addresses
 from pyalluxio.raft.messages import PeerId, Role
 from tests.configuration import conf_of
 from tests.ports import free_port

@@ -9,8 +9,8 @@ import pytest
 
 from pyalluxio.errors import Unavailable
 from pyalluxio.journal.entries import JobState
-from pyalluxio.processes.master_services import official_handlers
-from pyalluxio.processes.official_leader import OfficialLeader
+from pyalluxio.processes.master.master_services import official_handlers
+from pyalluxio.processes.master.official_leader import OfficialLeader
 from pyalluxio.wire import version_service
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import version_pb2 as pb

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from pyalluxio.processes import proc
+from pyalluxio.processes.local import proc
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import pytest
 from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.client.masters.leader import NoLeader
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Unavailable
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from tests.configuration import conf_of

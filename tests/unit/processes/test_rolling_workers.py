@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from pyalluxio.client.admin.workers import DECOMMISSIONED, IN_SERVICE, KnownWorker
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.rolling_workers import Member, RollingRestart, Stopped
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.rolling_workers import Member, RollingRestart, Stopped
 
 
 def known(host: str) -> KnownWorker:

@@ -13,8 +13,8 @@ import pytest
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.master.namespace.operations import root_mount
-from pyalluxio.processes import root_storage
-from pyalluxio.processes.root_storage import check_root_storage
+from pyalluxio.processes.master import root_storage
+from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.ufs.registry import open as open_ufs
 from tests.configuration import conf_of
 from tests.s3_server import S3Server

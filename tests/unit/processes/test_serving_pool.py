@@ -12,9 +12,10 @@ import pytest
 
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import proc, serving_pool
-from pyalluxio.processes.serving_pool import PROCESSES, ServingPool, process_count
-from pyalluxio.processes.worker_port import Port, Settings, claimed
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.worker import serving_pool
+from pyalluxio.processes.worker.serving_pool import PROCESSES, ServingPool, process_count
+from pyalluxio.processes.worker.worker_port import Port, Settings, claimed
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.lending import Lender

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.processes import health, starting
-from pyalluxio.processes.local_process import LocalProcess, StartFailed
-from pyalluxio.processes.proc import Identity
-from pyalluxio.processes.starting import Interrupted, Port
+from pyalluxio.processes.local import health, starting
+from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
+from pyalluxio.processes.local.proc import Identity
+from pyalluxio.processes.local.starting import Interrupted, Port
 from tests.unit.processes.conftest import MakeProcess
 from tests.waiting import wait_until
 

@@ -20,8 +20,8 @@ from pyalluxio.master.rpc.block_service import BlockMasterClientService
 from pyalluxio.master.rpc.journal_admin_service import SERVICE as JOURNAL
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.processes import process_service
-from pyalluxio.processes.file_handlers import file_handlers, with_administration_audited
-from pyalluxio.processes.master_pages import MasterPages
+from pyalluxio.processes.master.file_handlers import file_handlers, with_administration_audited
+from pyalluxio.processes.master.master_pages import MasterPages
 from pyalluxio.processes.process_service import ProcessService
 from pyalluxio.web import action_pages, path_actions
 from pyalluxio.wire.handlers import handlers_of

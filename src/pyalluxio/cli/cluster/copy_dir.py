@@ -14,9 +14,9 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.conf import site_file, text_file
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.processes import copying, host_files
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import Job, ManyHosts, Result
+from pyalluxio.processes.hosts import copying, host_files
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result
 
 PREPARE_TIMEOUT_S = 30.0
 COPY_TIMEOUT_S = 1800.0

@@ -10,8 +10,8 @@ import click
 from pyalluxio.cli.cluster import cluster_folder
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.processes import format as formatting
 from pyalluxio.processes import installation
+from pyalluxio.processes.setup import format as formatting
 
 yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 check_option = click.option(

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.processes.many_hosts import Job, Result, Watcher
+from pyalluxio.processes.hosts.many_hosts import Job, Result, Watcher
 
 if TYPE_CHECKING:
     from rich.live import Live

@@ -13,9 +13,9 @@ from pyalluxio.cli.cluster.formatting import format_roles, yes_option
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.processes import host_files
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import ManyHosts
+from pyalluxio.processes.hosts import host_files
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import ManyHosts
 
 PLACES = {
     "bootstrap-conf": Place("pyalluxio.cli.cluster.site_file:command", "Write the properties of a new installation"),

@@ -34,7 +34,7 @@ def first_start(invocation: Invocation, name: str | None, wait: str) -> None:
     from pyalluxio.conf import validate
     from pyalluxio.conf.values import parse_duration_ms
     from pyalluxio.processes import installation
-    from pyalluxio.processes.first_start import FirstStart
+    from pyalluxio.processes.setup.first_start import FirstStart
     from pyalluxio.processes.validation import folders
 
     timeout_s = parse_duration_ms(wait) / 1000

@@ -16,7 +16,7 @@ from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import AlluxioError, InvalidArgument
 
 if TYPE_CHECKING:
-    from pyalluxio.processes.host_files import Host
+    from pyalluxio.processes.hosts.host_files import Host
     from pyalluxio.processes.validation.all_hosts import HostReport
     from pyalluxio.processes.validation.plan import Finding
 
@@ -86,7 +86,7 @@ def _configuration(invocation: Invocation, form: str) -> int:
 
 
 def _hosts(invocation: Invocation, target: str, checks: Sequence[str], form: str) -> int:
-    from pyalluxio.processes.many_hosts import ManyHosts
+    from pyalluxio.processes.hosts.many_hosts import ManyHosts
     from pyalluxio.processes.validation.all_hosts import examine
 
     conf = invocation.configuration("master")
@@ -100,7 +100,7 @@ def _hosts(invocation: Invocation, target: str, checks: Sequence[str], form: str
 
 def _hosts_of(invocation: Invocation, target: str) -> dict[Host, tuple[str, ...]]:
     """Return the hosts of a target with their roles; this host comes with all roles if no list has it."""
-    from pyalluxio.processes import host_files
+    from pyalluxio.processes.hosts import host_files
 
     conf = invocation.configuration("master")
     groups = {role: host_files.read(conf, f"{role}s") for role in ("master", "worker")}

@@ -11,8 +11,8 @@ import click
 
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.errors import InvalidArgument, Unavailable
-from pyalluxio.processes import proc, ready
-from pyalluxio.processes.proc import Identity
+from pyalluxio.processes.local import proc, ready
+from pyalluxio.processes.local.proc import Identity
 
 TERM_TIMEOUT_S = 30.0
 KILL_TIMEOUT_S = 10.0

@@ -22,10 +22,12 @@ from pyalluxio.cli.forms import TEXT, form_options, show, with_states
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import backup_source, installation, local_cluster, starting
+from pyalluxio.processes import installation, local_cluster
+from pyalluxio.processes.local import starting
+from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S, LocalProcess, StartFailed
+from pyalluxio.processes.local.starting import Outcome
 from pyalluxio.processes.local_cluster import LocalCluster
-from pyalluxio.processes.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S, LocalProcess, StartFailed
-from pyalluxio.processes.starting import Outcome
+from pyalluxio.processes.master import backup_source
 from pyalluxio.proxy.access_keys import KEYS_FILE
 
 if TYPE_CHECKING:
@@ -174,7 +176,7 @@ def endpoint_of(address: str, conf: Configuration, *, is_encrypted: bool) -> str
 
 def prepare_installation(invocation: Invocation) -> None:
     """Prepare a new installation for a master and a worker on this host; only `process start local` does this."""
-    from pyalluxio.processes import format as formatting
+    from pyalluxio.processes.setup import format as formatting
 
     conf = invocation.configuration("master")
     installation.require_home(conf)

@@ -11,9 +11,9 @@ import click
 from pyalluxio.cli.cluster import host_table
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.errors import AlluxioError
-from pyalluxio.processes import host_files
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import Job, ManyHosts, Result
+from pyalluxio.processes.hosts import host_files
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result
 
 # For each target the role of its processes, and the file that lists their hosts. Masters start first and stop last.
 STEPS = {

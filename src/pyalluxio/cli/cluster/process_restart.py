@@ -13,14 +13,14 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.conf.values import parse_duration_ms
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.processes import host_files
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
-from pyalluxio.processes.many_hosts import ManyHosts
+from pyalluxio.processes.hosts import host_files
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import ManyHosts
+from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
-    from pyalluxio.processes.starting import Outcome
+    from pyalluxio.processes.local.starting import Outcome
 
 
 @click.command(context_settings=HELP_NAMES)
@@ -102,7 +102,7 @@ def restart_masters_one_by_one(invocation: Invocation, timeout_s: float) -> None
 
     Raises:  HostsFailed: a host cannot be asked.  Stopped: see `RollingRestart.run`.
     """
-    from pyalluxio.processes.rolling_masters import LiveQuorum, Master, RollingRestart
+    from pyalluxio.processes.hosts.rolling_masters import LiveQuorum, Master, RollingRestart
 
     conf = invocation.configuration()
     there = ManyHosts.of(conf, invocation.overrides)
@@ -118,7 +118,7 @@ def restart_workers_one_by_one(invocation: Invocation, wait_s: float, timeout_s:
 
     Raises:  HostsFailed: a host cannot be asked.  Stopped: see `RollingRestart.run`.
     """
-    from pyalluxio.processes.rolling_workers import LiveWorkers, Member, RollingRestart
+    from pyalluxio.processes.hosts.rolling_workers import LiveWorkers, Member, RollingRestart
 
     conf = invocation.configuration()
     there = ManyHosts.of(conf, invocation.overrides)

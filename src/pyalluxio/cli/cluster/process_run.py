@@ -19,8 +19,9 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.obs import log
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.obs.standard_output import copy_log_if_wanted
-from pyalluxio.processes import installation, proc, ready
-from pyalluxio.processes.local_process import make_folder
+from pyalluxio.processes import installation
+from pyalluxio.processes.local import proc, ready
+from pyalluxio.processes.local.local_process import make_folder
 from pyalluxio.processes.validation import folders
 from pyalluxio.ufs.objects import upload_buffer
 from pyalluxio.wire import open_files
@@ -30,6 +31,7 @@ logger = logging.getLogger(__name__)
 # The entry point raises it further, for short commands. With Python's own default up to 3.12, 700, a master with 128
 # calls in flight scans those calls repeatedly: 4 us of the 48 that its event loop spends on a small write.
 GC_THRESHOLD = (10_000, 20, 20)
+MODULES = {"master": "master.master", "worker": "worker.worker", "proxy": "proxy.proxy", "fuse": "fuse"}
 
 
 @click.command("run", hidden=True, context_settings=HELP_NAMES)
@@ -78,7 +80,7 @@ def serve(invocation: Invocation, role: str) -> int:
     logger.info("The %s process starts (pid %d)", role, os.getpid())
     logger.info("It may have %d open files", open_files.raise_limit())
     upload_buffer.OF_THIS_PROCESS.configure(conf.size_bytes(upload_buffer.PROPERTY), conf.items(upload_buffer.FOLDERS))
-    process_module = import_module(f"pyalluxio.processes.{role}")
+    process_module = import_module(f"pyalluxio.processes.{MODULES[role]}")
     # Imported objects stay until the end, so the garbage collector can skip them.
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLD)

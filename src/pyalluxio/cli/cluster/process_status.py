@@ -16,7 +16,7 @@ from pyalluxio.errors import ConfigurationError
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
-    from pyalluxio.processes.local_process import LocalProcess
+    from pyalluxio.processes.local.local_process import LocalProcess
 
 LEADER, STANDBY = "LEADER", "STANDBY"
 # A standby without a leader for this long is unhealthy; a fail-over takes less.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.errors import AlluxioError
 
 if TYPE_CHECKING:
-    from pyalluxio.processes.local_process import LocalProcess
+    from pyalluxio.processes.local.local_process import LocalProcess
 
 LOOK_S = 2.0
 # A master that fails at once would fill its log.

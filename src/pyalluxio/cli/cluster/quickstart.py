@@ -16,8 +16,9 @@ from pyalluxio.cli.cluster import failover_trial, process
 from pyalluxio.cli.cluster.cluster_folder import DEFAULT_FOLDER
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
-from pyalluxio.processes import local_cluster, starting
-from pyalluxio.processes.local_process import START_TIMEOUT_S
+from pyalluxio.processes import local_cluster
+from pyalluxio.processes.local import starting
+from pyalluxio.processes.local.local_process import START_TIMEOUT_S
 
 MASTERS = 3
 WORKERS = 2

@@ -63,7 +63,7 @@ async def all_running(conf: Configuration) -> list[Running]:
 
 async def _workers(conf: Configuration, leader: str) -> list[Running]:
     from pyalluxio.client.masters.connection import channel_options
-    from pyalluxio.processes import host_files
+    from pyalluxio.processes.hosts import host_files
     from pyalluxio.wire.channel import Channel
     from pyalluxio.wire.gen import block_master_pb2 as pb
     from pyalluxio.wire.methods import method

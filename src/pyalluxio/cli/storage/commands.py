@@ -324,8 +324,8 @@ def _measure_on_workers(
     import json
 
     from pyalluxio.cli.cluster import process_hosts
-    from pyalluxio.processes import host_files
-    from pyalluxio.processes.many_hosts import ManyHosts
+    from pyalluxio.processes.hosts import host_files
+    from pyalluxio.processes.hosts.many_hosts import ManyHosts
 
     if properties:
         raise InvalidArgument(

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pyalluxio import __version__
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.many_hosts import Job, ManyHosts, Result, Watcher
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result, Watcher
 from pyalluxio.processes.validation import storage
 from pyalluxio.processes.validation.plan import Finding, Member, Plan, answered
 

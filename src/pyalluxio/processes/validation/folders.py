@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.journal.options import JournalOptions
-from pyalluxio.processes.memory_folder import refuse_foreign
+from pyalluxio.processes.worker.memory_folder import refuse_foreign
 from pyalluxio.web.views.words import size
 from pyalluxio.worker.disk.tier_config import tier_directories
 
@@ -38,7 +38,7 @@ def findings(confs: Mapping[str, Configuration]) -> Iterator[str]:
     yield from _unusable(wanted)
     if "master" in confs:
         # Late: it brings in the journal, of which workers need nothing.
-        from pyalluxio.processes import official_journal
+        from pyalluxio.processes.setup import official_journal
 
         yield from _full_journal(confs["master"])
         if text := official_journal.why_unusable(confs["master"]):

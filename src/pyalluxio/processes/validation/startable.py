@@ -44,7 +44,7 @@ def _require_own(role: str, conf: Configuration) -> None:
     if role == "master":
         Tls.of_server(conf, own_host(conf), split(own_journal_address(conf))[0])
     elif role == "proxy":
-        from pyalluxio.processes.proxy_service import Plan
+        from pyalluxio.processes.proxy.proxy_service import Plan
 
         Plan.of(conf)
     else:

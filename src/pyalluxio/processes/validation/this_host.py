@@ -18,11 +18,13 @@ from pyalluxio.conf.addresses import (
 )
 from pyalluxio.conf.masked import masked
 from pyalluxio.errors import AlluxioError
-from pyalluxio.processes import blocks_after_logout, host_files, proc
-from pyalluxio.processes.host_files import Host
+from pyalluxio.processes import blocks_after_logout
+from pyalluxio.processes.hosts import host_files
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result
 from pyalluxio.processes.installation import job_port_of, ports_of, process_of
-from pyalluxio.processes.many_hosts import Job, ManyHosts, Result
-from pyalluxio.processes.starting import Port
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.starting import Port
 from pyalluxio.processes.validation import folders, names, startable
 from pyalluxio.processes.validation.plan import CHECKS, Finding, Plan
 from pyalluxio.processes.validation.ports import Listener, Target, unreachable

@@ -16,9 +16,9 @@ from types import FrameType
 from typing import Any
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.processes import proc
-from pyalluxio.processes.local_process import HEALTH_TIMEOUT_S, LocalProcess, StartFailed
-from pyalluxio.processes.proc import Identity
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.local_process import HEALTH_TIMEOUT_S, LocalProcess, StartFailed
+from pyalluxio.processes.local.proc import Identity
 
 UNDO_TIMEOUT_S = 10.0
 # A younger process may still be starting: an answer on its port does not mean that it serves. An older one serves, even

@@ -13,8 +13,8 @@ from functools import partial
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.master.restarting_task import restarted
-from pyalluxio.processes import proc
-from pyalluxio.processes.starting import Port
+from pyalluxio.processes.local import proc
+from pyalluxio.processes.local.starting import Port
 from pyalluxio.wire.handlers import Handler
 from pyalluxio.wire.server import Server
 

@@ -21,8 +21,8 @@ from functools import partial
 from pyalluxio import __version__
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import handover, ready
-from pyalluxio.processes.worker_port import STOP_GRACE_S, Settings
+from pyalluxio.processes.local import handover, ready
+from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.serving.lending import Lender

@@ -24,8 +24,8 @@ from pyalluxio.master.rpc.file_service import SERVICE as FILES_OF_CLIENTS
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
-from pyalluxio.processes.file_handlers import audit_of_jobs
-from pyalluxio.processes.master_gauges import (
+from pyalluxio.processes.master.file_handlers import audit_of_jobs
+from pyalluxio.processes.master.master_gauges import (
     journal_gauges,
     master_gauges,
     own_counters,

@@ -3,7 +3,7 @@
 A process is identified by two files in its run folder and by its environment:
 
     <run>/<name>.pid      {"pid": 1, "start_ticks": 2}, written by the starter
-    <run>/<name>.ready    written by the process itself (pyalluxio.processes.ready)
+    <run>/<name>.ready    written by the process itself (pyalluxio.processes.local.ready)
 
 and, if a crash deleted the first one, by the path of its ready file in its environment. Its name is not used.
 Properties are passed in the environment, never on the command line, which every user of the host can read.
@@ -23,8 +23,8 @@ from pathlib import Path
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, RemovedFromQuorum, Unavailable
-from pyalluxio.processes import handover, health, proc, ready
-from pyalluxio.processes.proc import Identity
+from pyalluxio.processes.local import handover, health, proc, ready
+from pyalluxio.processes.local.proc import Identity
 from pyalluxio.wire.tls import Tls
 
 FOLDER_MODE = 0o750

@@ -45,9 +45,9 @@ from pyalluxio.master.rpc.node_admission import WorkerAdmission, only
 from pyalluxio.master.rpc.official_job_service import OfficialJobService
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.obs.exposition import Numbers
-from pyalluxio.processes.file_handlers import file_handlers
-from pyalluxio.processes.master_gauges import clear_counters
-from pyalluxio.processes.official_leader import OfficialLeader
+from pyalluxio.processes.master.file_handlers import file_handlers
+from pyalluxio.processes.master.master_gauges import clear_counters
+from pyalluxio.processes.master.official_leader import OfficialLeader
 from pyalluxio.wire import version_service
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPResponse
 from pyalluxio.wire.handlers import Call, Handler, handlers_of

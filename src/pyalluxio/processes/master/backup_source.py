@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.processes.format import master_content
-from pyalluxio.processes.local_process import LocalProcess
+from pyalluxio.processes.local.local_process import LocalProcess
+from pyalluxio.processes.setup.format import master_content
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

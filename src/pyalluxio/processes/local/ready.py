@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from pyalluxio import __version__
-from pyalluxio.processes import proc
+from pyalluxio.processes.local import proc
 
 READY_FILE_VARIABLE = "PYALLUXIO_READY_FILE"
 # The serving processes of a worker have this one instead, with the id of its main process.

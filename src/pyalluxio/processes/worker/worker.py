@@ -30,12 +30,14 @@ from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, split, worker_host
 from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
 from pyalluxio.obs.exposition import text_of
-from pyalluxio.processes import blocks_after_logout, process_service, ready, serving_pool, worker_port
-from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
-from pyalluxio.processes.memory_folder import refuse_foreign
+from pyalluxio.processes import blocks_after_logout, process_service
+from pyalluxio.processes.local import ready
 from pyalluxio.processes.process_service import ProcessService, superusers_of_worker
-from pyalluxio.processes.serving_pool import ServingPool
-from pyalluxio.processes.worker_port import STOP_GRACE_S, Port, Settings
+from pyalluxio.processes.worker import serving_pool, worker_port
+from pyalluxio.processes.worker.freed_memory import give_back_when_quiet, keep_freed_memory
+from pyalluxio.processes.worker.memory_folder import refuse_foreign
+from pyalluxio.processes.worker.serving_pool import ServingPool
+from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.web import worker_app
 from pyalluxio.web.other_masters import OtherMasters
 from pyalluxio.web.process_numbers import OF_THIS_PROCESS

@@ -18,7 +18,7 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, FailedPrecondition
-from pyalluxio.processes.host_files import Host
+from pyalluxio.processes.hosts.host_files import Host
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

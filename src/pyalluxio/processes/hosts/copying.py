@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.conf.addresses import HOSTNAME, JOURNAL_ADDRESSES, split
 from pyalluxio.errors import ConfigurationError, InvalidArgument
-from pyalluxio.processes import ssh
-from pyalluxio.processes.host_files import Host
+from pyalluxio.processes.hosts import ssh
+from pyalluxio.processes.hosts.host_files import Host
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -63,19 +63,20 @@ from pyalluxio.master.rpc.node_admission import ALLOWED as WORKERS_ALLOWED
 from pyalluxio.master.rpc.node_admission import WorkerAdmission
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.state import features
-from pyalluxio.processes import proc, process_service, ready
-from pyalluxio.processes.file_handlers import with_administration_audited
+from pyalluxio.processes import process_service
 from pyalluxio.processes.installation import job_port_of
-from pyalluxio.processes.job_port import JobPort
-from pyalluxio.processes.leader_seen import LeaderSeen
-from pyalluxio.processes.listed_journals import ListedJournals
-from pyalluxio.processes.master_addresses import rpc_address_of, rpc_addresses
-from pyalluxio.processes.master_numbers import MasterNumbers
-from pyalluxio.processes.master_pages import MasterPages
-from pyalluxio.processes.master_services import Parts, handlers, job_handlers
-from pyalluxio.processes.official_leader import OfficialLeader
+from pyalluxio.processes.local import proc, ready
+from pyalluxio.processes.master.file_handlers import with_administration_audited
+from pyalluxio.processes.master.job_port import JobPort
+from pyalluxio.processes.master.leader_seen import LeaderSeen
+from pyalluxio.processes.master.listed_journals import ListedJournals
+from pyalluxio.processes.master.master_addresses import rpc_address_of, rpc_addresses
+from pyalluxio.processes.master.master_numbers import MasterNumbers
+from pyalluxio.processes.master.master_pages import MasterPages
+from pyalluxio.processes.master.master_services import Parts, handlers, job_handlers
+from pyalluxio.processes.master.official_leader import OfficialLeader
+from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.processes.process_service import ProcessService
-from pyalluxio.processes.root_storage import check_root_storage
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web.server import WebServer, bind
 from pyalluxio.wire.channel import Channel, ChannelOptions

@@ -28,9 +28,10 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.conf import shell_variables
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.processes import handover, side_by_side, ssh
-from pyalluxio.processes.host_files import Host
-from pyalluxio.processes.side_by_side import Command
+from pyalluxio.processes.hosts import side_by_side, ssh
+from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.hosts.side_by_side import Command
+from pyalluxio.processes.local import handover
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

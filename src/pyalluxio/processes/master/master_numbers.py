@@ -14,7 +14,7 @@ from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatc
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.tx import MOUNTS
 from pyalluxio.obs.exposition import Numbers, Samples, text_of
-from pyalluxio.processes.master_gauges import (
+from pyalluxio.processes.master.master_gauges import (
     call_timers,
     calls_in_progress,
     job_gauges,

@@ -17,7 +17,7 @@ from pyalluxio.client.admin.quorum import QuorumAdministration, QuorumView, addr
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, FailedPrecondition
-from pyalluxio.processes.host_files import Host
+from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 
 if TYPE_CHECKING:

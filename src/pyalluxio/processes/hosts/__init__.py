@@ -1,0 +1,1 @@
+"""Commands for many hosts, by ssh."""

@@ -1,0 +1,1 @@
+"""The process of a master: its parts, ports and pages."""

@@ -1,0 +1,1 @@
+"""The process of a worker, and the pool of its serving processes."""
