@@ -21,11 +21,11 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
     from pyalluxio.client.masters.master_client import MasterClient
+    from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
     from pyalluxio.client.read.block_folders import BlockFolders
     from pyalluxio.client.settings import Settings
     from pyalluxio.client.silent_workers import SilentWorkers
-    from pyalluxio.client.write.renewals import Renewals
     from pyalluxio.conf import Configuration
 
 log = logging.getLogger(__name__)
@@ -102,7 +102,7 @@ class Context:
     @cached_property
     def renewals(self) -> Renewals:
         """What shows the master that writers of temporary files live."""
-        from pyalluxio.client.write.renewals import Renewals
+        from pyalluxio.client.masters.renewals import Renewals
 
         return Renewals(self.master)
 

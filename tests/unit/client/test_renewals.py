@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.file_info import file_info
+from pyalluxio.client.masters import renewals
+from pyalluxio.client.masters.renewals import Renewals
 from pyalluxio.client.options import Defaults
-from pyalluxio.client.write import renewals
-from pyalluxio.client.write.renewals import Renewals
 from pyalluxio.errors import FileDoesNotExist, Unavailable
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from tests.waiting import until
