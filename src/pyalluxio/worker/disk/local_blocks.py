@@ -11,6 +11,7 @@ import asyncio
 import logging
 import math
 import os
+import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
@@ -62,6 +63,11 @@ EVICTED_AT_ONCE_MAX = 250
 _COPY_BYTES = 8 << 20
 
 _T = TypeVar("_T")
+
+
+def new_session() -> SessionId:
+    """Return a random id for one writer, which owns its temporary blocks under that id."""
+    return SessionId(secrets.randbits(63))
 
 
 class BlockCounts(Struct):

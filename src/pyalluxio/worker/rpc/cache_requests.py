@@ -33,11 +33,11 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.read_stream import Commit
-from pyalluxio.worker.rpc.stream_calls import check_block_id, new_session
+from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts

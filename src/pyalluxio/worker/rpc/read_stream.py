@@ -17,10 +17,10 @@ from pyalluxio.ids import BlockId
 from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
-from pyalluxio.worker.disk.local_blocks import BlockReader, BlockWriter, LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockReader, BlockWriter, LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block, small_range
-from pyalluxio.worker.rpc.stream_calls import MIGRATE, new_session
+from pyalluxio.worker.rpc.stream_calls import MIGRATE
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.shared_fetch import Follower, SharedFetches, StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks

@@ -15,11 +15,11 @@ from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import share_exceeded
 from pyalluxio.worker.rpc.read_stream import Commit
-from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream, new_session
+from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 KEPT_AFTER_FAILURE_S = 60.0
 NOTED_AT_ONCE_MAX = 500

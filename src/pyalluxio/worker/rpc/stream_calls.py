@@ -1,8 +1,6 @@
-"""Shared by the calls that read and write blocks: session ids, checks of arguments, errors that may end a stream."""
+"""Shared by the calls that read and write blocks: fixed sessions, checks of arguments, errors that may end a stream."""
 
 from __future__ import annotations
-
-import secrets
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, from_status
 from pyalluxio.ids import SessionId
@@ -11,11 +9,6 @@ SERVICE = "alluxio.grpc.block.BlockWorker"
 
 MIGRATE = SessionId(-3)
 LOAD = SessionId(-9)
-
-
-def new_session() -> SessionId:
-    """Return a random id for one stream."""
-    return SessionId(secrets.randbits(63))
 
 
 def for_stream(error: AlluxioError) -> AlluxioError:

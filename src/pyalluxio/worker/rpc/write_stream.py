@@ -21,12 +21,12 @@ from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
-from pyalluxio.worker.disk.local_blocks import BlockWriter, LocalBlocks
+from pyalluxio.worker.disk.local_blocks import BlockWriter, LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_exceeded
 from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
-from pyalluxio.worker.rpc.stream_calls import check_block_id, new_session
+from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block
 from pyalluxio.worker.ufs.publishing import AskMaster, Publisher
 from pyalluxio.worker.ufs.ufs_file import UfsFile

@@ -25,9 +25,8 @@ from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, write_all
 from pyalluxio.worker.disk.disk import Disk
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.rpc.stream_calls import new_session
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
 
