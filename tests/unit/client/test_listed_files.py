@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client.file_info import AclEntry, BlockInfo, BlockLocation, FileInfo, WorkerAddress
+from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.read import block_folders, listed_files
 from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import NotFound
@@ -79,9 +80,9 @@ async def test_a_file_that_another_process_deleted_or_replaced(tmp_path: Path) -
         with pytest.raises(NotFound):
             await cluster.fs.read_bytes(NAMES[1])
         delete_elsewhere(cluster, NAMES[2])
-        change = ListedFiles._latest_change
+        change = OwnChanges.latest
         await cache(cluster, tmp_path, NAMES[2], b"new")
-        ListedFiles._latest_change = change  # it was another process that wrote this
+        OwnChanges.latest = change  # it was another process that wrote this
         assert await cluster.fs.read_bytes(NAMES[2]) == b"new"
 
 
@@ -89,11 +90,11 @@ async def test_no_older_version_follows_a_newer_one(tmp_path: Path) -> None:
     """The first open in a folder asks the master. What it has found holds for the next one, too."""
     async with cached_files(tmp_path) as cluster:
         await cluster.fs.list_status("/d")
-        change = ListedFiles._latest_change
+        change = OwnChanges.latest
         for path in NAMES[1:3]:
             del cluster.names.files[path]  # the worker deletes the blocks a little later
         await cache(cluster, tmp_path, NAMES[1], b"new")
-        ListedFiles._latest_change = change  # it was another process that did this
+        OwnChanges.latest = change  # it was another process that did this
         with pytest.raises(NotFound):
             await cluster.fs.read_bytes(NAMES[2])
         assert [await cluster.fs.read_bytes(NAMES[1]) for _ in range(2)] == [b"new"] * 2

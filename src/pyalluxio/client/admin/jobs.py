@@ -19,8 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client.admin.metadata_walk import sync_if_due
 from pyalluxio.client.masters.leader import JOB_MASTER, is_unreachable
-from pyalluxio.client.masters.master_client import JOBS, MasterClient
-from pyalluxio.client.read.listed_files import ListedFiles
+from pyalluxio.client.masters.master_client import JOBS, MasterClient, OwnChanges
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError, Status, Unimplemented
 from pyalluxio.wire.gen import job_master_pb2 as pb
@@ -309,7 +308,7 @@ class Jobs:
             if show is not None and reply.HasField("facts"):
                 show(_progress(reply.facts), reply.facts.problem)
             if pb.Status.Name(reply.cmdStatus) in ENDED:
-                ListedFiles.changed()  # by the workers
+                OwnChanges.record()  # by the workers
                 return await self.outcome(number)
             await asyncio.sleep(max(0.0, began_s + POLL_S - now_s()))
 

@@ -8,18 +8,18 @@ dead master takes a second.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
 import random
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.retry import Retry, RetryPolicy
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -63,6 +63,22 @@ CALL_DEADLINE_S = 600.0
 SUSPECT_AFTER_S = 1.0
 SUSPECT_AGAIN_MAX_S = 10.0
 LOOK_AGAIN_S = 0.05
+
+
+class OwnChanges:
+    """Numbers the changes that this process makes to any namespace. A cached status is valid until the next one.
+
+    All clients of the process share the numbers: one thread may list a folder, another replace a file in it, and the
+    first one then read that file.
+    """
+
+    latest: ClassVar[int] = 0
+    _numbers: ClassVar[itertools.count[int]] = itertools.count(1)
+
+    @classmethod
+    def record(cls) -> None:
+        """Record that this process has changed something, or may have."""
+        cls.latest = next(cls._numbers)
 
 
 class _Lease:
@@ -178,7 +194,7 @@ class MasterClient:
         finally:
             search.ends()
             if rpc.service == FILES and rpc.name not in CHANGES_NOTHING:
-                ListedFiles.changed()
+                OwnChanges.record()
 
     async def _unary(self, lease: _Lease, rpc: Method, request: Any, search: Search, authenticated: bool) -> Any:
         """Make the call; give it up when the answer does not come and another master leads by now."""

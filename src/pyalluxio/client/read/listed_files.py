@@ -14,9 +14,10 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio import path as paths
+from pyalluxio.client.masters.master_client import OwnChanges
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -44,10 +45,6 @@ class _Known(NamedTuple):
 class ListedFiles:
     """What one client knows."""
 
-    # Of all clients in this process: one thread may list, another replace a file, and the first one read it.
-    _changes: ClassVar[itertools.count[int]] = itertools.count(1)
-    _latest_change: ClassVar[int] = 0
-
     def __init__(self, used_for_s: float = 0.0) -> None:
         """used_for_s  how long a status is used; 0: never"""
         self.used_for_s = used_for_s
@@ -59,15 +56,10 @@ class ListedFiles:
     def __len__(self) -> int:
         return self._count
 
-    @classmethod
-    def changed(cls) -> None:
-        """Forget everything in all clients, because this process has changed something in a namespace."""
-        cls._latest_change = next(cls._changes)
-
     @staticmethod
     def moment(now_s: float) -> Moment:
         """Return the moment of a question that begins now."""
-        return Moment(now_s, ListedFiles._latest_change)
+        return Moment(now_s, OwnChanges.latest)
 
     def add_listing(self, top: str, files: Iterable[FileInfo], asked: Moment, *, recursive: bool) -> None:
         """Take over a complete listing in place of what was known there."""
@@ -86,7 +78,7 @@ class ListedFiles:
             self._add(file, asked.at_s)
 
     def _may_add(self, asked: Moment) -> bool:
-        if not self.used_for_s or asked.change != ListedFiles._latest_change:
+        if not self.used_for_s or asked.change != OwnChanges.latest:
             return False
         if self._latest.change != asked.change:
             self.clear()
@@ -108,7 +100,7 @@ class ListedFiles:
 
     def find(self, path: str, now_s: float) -> FileInfo | None:
         """Return the status of a file that has just been there."""
-        if not self._files or self._latest.change != ListedFiles._latest_change:
+        if not self._files or self._latest.change != OwnChanges.latest:
             return None
         known = self._files.get(paths.parent(path), {}).get(path)
         return known.file if known is not None and now_s - known.at_s <= self.used_for_s else None
