@@ -195,6 +195,6 @@ def test_a_new_listing_replaces_the_old_one(monkeypatch: pytest.MonkeyPatch) -> 
     assert len(listed) == 3
     assert not listed.expire(6.0)
     assert listed.expire(6.1)
-    listed.changed()
+    OwnChanges.record()
     listed.add_listing("/d", [FILE], began, recursive=False)  # it may show what was there before the change
     assert len(listed) == 0
