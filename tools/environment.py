@@ -38,8 +38,6 @@ from typing import NoReturn
 import lock_files
 
 MARKER = ".made-by-pyalluxio"
-# Has no wheel on some platforms, and building it needs Rust; without it the servers use grpcio alone.
-OPTIONAL = "pygrpc-native"
 ELSEWHERE = ("PIP_TARGET", "PIP_PREFIX", "PIP_ROOT", "PYTHONHOME", "PYTHONPATH", "__PYVENV_LAUNCHER__")
 
 
@@ -128,19 +126,11 @@ def cause(log: Path) -> str:
 def install(environment: Path, wanted: list[str], log: Path, lock: int, *, again: bool) -> None:
     listed = environment / "requirements.txt"
     pip = [str(environment / "bin/python"), "-m", "pip", "install", "--disable-pip-version-check", "--no-input"]
-    pip += ["--no-compile", "--prefer-binary", "--only-binary", OPTIONAL, *(["--force-reinstall"] if again else [])]
+    pip += ["--no-compile", "--prefer-binary", *(["--force-reinstall"] if again else [])]
     pip += [*lock_files.PIP_OPTIONS, str(listed)]
-
-    def installs(lines: list[str]) -> bool:
-        listed.write_text("\n".join(lines) + "\n")
-        return run(pip, log, lock) == 0
-
-    if installs(wanted):
+    listed.write_text("\n".join(wanted) + "\n")
+    if run(pip, log, lock) == 0:
         return
-    if f"No matching distribution found for {OPTIONAL}" in log.read_text(errors="replace"):
-        say(f"{OPTIONAL} has no wheel for this platform; continuing without it (the servers use grpcio).")
-        if installs([line for line in wanted if lock_files.name_of(line) != OPTIONAL]):
-            return
     altered = re.search(r"DO NOT MATCH THE HASHES.*\n\s+(\S+)", log.read_text(errors="replace"))
     if altered is not None:
         fail(

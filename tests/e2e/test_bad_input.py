@@ -34,7 +34,7 @@ SECRET = "hidden-value-4711"
 GET_STATUS = method("alluxio.grpc.file.FileSystemMasterClientService", "GetStatus")
 
 
-@pytest.fixture(scope="module", params=["ASYNCIO", "GRPCIO", pytest.param("NATIVE", marks=pytest.mark.full)])
+@pytest.fixture(scope="module", params=["ASYNCIO", "GRPCIO"])
 def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp(request.param.lower())
     master = {

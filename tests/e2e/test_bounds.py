@@ -127,10 +127,9 @@ def test_silent_connections_on_every_port_lock_nobody_out(served: Cluster) -> No
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("engine", ["GRPCIO", "NATIVE"])
-async def test_the_journal_outlives_silent_connections_on_other_engines(tmp_path: Path, engine: str) -> None:
-    """NATIVE accepts until no descriptor is left; then only the reserve keeps the master alive."""
-    with limited(tmp_path, **{"alluxio.master.rpc.engine": engine}) as running, ExitStack() as stack:
+async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_path: Path) -> None:
+    """The library accepts connections itself, and could leave the journal no descriptor for its next segment."""
+    with limited(tmp_path, **{"alluxio.master.rpc.engine": "GRPCIO"}) as running, ExitStack() as stack:
         channel = Channel(running.address)
         await make_folders(channel, "before", 1)
         with suppress(TimeoutError):  # the kernel's queue for the port is full, too

@@ -21,17 +21,17 @@ from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
-ENGINES = ["ASYNCIO", "GRPCIO", pytest.param("NATIVE", marks=pytest.mark.full)]
+ENGINES = ["ASYNCIO", "GRPCIO"]
 SIZES = {"empty": 0, "byte": 1, "block": (64 << 20) + 1, "large": 200 << 20}
 
 
-@pytest.fixture(scope="module", params=["ASYNCIO", pytest.param("GRPCIO", marks=pytest.mark.full), ENGINES[2]])
+@pytest.fixture(scope="module", params=["ASYNCIO", pytest.param("GRPCIO", marks=pytest.mark.full)])
 def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp(request.param.lower())
     with cluster.running(
         folder,
         master={"alluxio.master.rpc.engine": request.param},
-        worker={PROCESSES: "2", "alluxio.worker.rpc.engine": request.param.replace("NATIVE", "ASYNCIO")},
+        worker={PROCESSES: "2", "alluxio.worker.rpc.engine": request.param},
     ) as running:
         # The harder way to a worker; other tests have official clients on its main process.
         until_serving(running.worker, 1)

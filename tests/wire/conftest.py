@@ -85,7 +85,7 @@ class BlockMaster:
             yield block_master_pb2.RegisterWorkerPResponse()
 
 
-@pytest.fixture(params=["native", "asyncio", "grpcio"])
+@pytest.fixture(params=["asyncio", "grpcio"])
 def engine(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 

@@ -24,10 +24,8 @@ WORKER = "alluxio.grpc.block.BlockMasterWorkerService"
 TIMEOUT_S = 20
 
 
-@pytest.fixture(params=["asyncio", "grpcio", "native"])
+@pytest.fixture(params=["asyncio", "grpcio"])
 async def served(request: pytest.FixtureRequest) -> AsyncIterator[tuple[Fixture, Channel]]:
-    if request.param == "native":
-        pytest.importorskip("pygrpc_native")
     master = Fixture()
     handlers = [*handlers_of(CLIENT, master.client), *handlers_of(WORKER, master.worker)]
     server = Server("127.0.0.1", 0, handlers, engine=request.param)
@@ -84,11 +82,9 @@ class NoPaths:
         raise AssertionError("an unauthenticated call changed the configuration")
 
 
-@pytest.mark.parametrize("engine", ["asyncio", "grpcio", "native"])
+@pytest.mark.parametrize("engine", ["asyncio", "grpcio"])
 async def test_anybody_may_read_the_configuration_and_no_one_unknown_may_change_it(engine: str) -> None:
     """Official programs read it before they authenticate; changes go into the journal."""
-    if engine == "native":
-        pytest.importorskip("pygrpc_native")
     current = CurrentConfiguration(conf_of(role="master"), lambda: 0)
     service = MetaMasterConfigurationService(current, NoPaths())  # type: ignore[arg-type]
     handlers = handlers_of(configuration_service.SERVICE, service, open_rpcs=OPEN_RPCS)

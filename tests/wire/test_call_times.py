@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, NotFound
-from pyalluxio.wire.call_times import CallTimes, observe_step
+from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2
 from pyalluxio.wire.methods import method
@@ -43,11 +43,11 @@ async def test_calls_are_counted_by_rpc(start_server: Callable[..., Any], files:
         await channel.close()
 
 
-def test_calls_of_one_step_share_its_time() -> None:
+def test_histograms_stay_the_same_objects_when_they_are_cleared() -> None:
+    """A server that holds a histogram would count into one that is no longer reported."""
     times = CallTimes()
-    histograms = [times.of(name) for name in ("A", "B", "C")]
-    observe_step(histograms, [0, 1, 0, 2, 0], 0.5)
-    assert [(each.count, each.sum_s) for each in histograms] == [(3, 1.5), (1, 0.5), (1, 0.5)]
+    histogram = times.of("A")
+    histogram.observe(0.5)
     times.clear()
-    assert times.of("A") is histograms[0]
-    assert histograms[0].count == 0
+    assert times.of("A") is histogram
+    assert histogram.count == 0

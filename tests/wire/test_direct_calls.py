@@ -47,7 +47,7 @@ HANG = pb.ExistsPRequest(path="/hang")
 
 @pytest.fixture
 def engine() -> str:
-    return "native"
+    return "asyncio"
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from pyalluxio.errors import ConfigurationError, TlsRefused, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.engine import ServerOptions
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import GRPCIO, NATIVE, Server
+from pyalluxio.wire.server import ASYNCIO, GRPCIO, Server
 from pyalluxio.wire.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, covers
 from pyalluxio.wire.tls import Files as FilesOfTls
 from tests import certificates
@@ -38,7 +38,7 @@ def authority(tmp_path: Path) -> Authority:
 
 
 @asynccontextmanager
-async def served(tls: Tls | None, engine: str = NATIVE, port: int = 0) -> AsyncIterator[str]:
+async def served(tls: Tls | None, engine: str = ASYNCIO, port: int = 0) -> AsyncIterator[str]:
     server = Server(HOST, port, all_handlers(Files()), engine=engine, options=ServerOptions(tls=tls))
     await server.start()
     try:
@@ -59,7 +59,6 @@ async def ask(address: str, tls: Tls | None) -> str:
 
 @pytest.mark.parametrize("mutual", [False, True], ids=["server", "mutual"])
 async def test_calls_are_encrypted(authority: Authority, mutual: bool) -> None:
-    """With TLS the native engine, which masters have by default, makes room for the one that speaks it."""
     node, person = authority.issue("node", HOST), authority.issue("alice")
     async with served(tls_of(node, mutual=mutual)) as address:
         assert await ask(address, tls_of(person)) == "alice"
@@ -122,7 +121,7 @@ async def test_who_does_not_get_in_is_reported_why(
 ) -> None:
     """gRPC says "Socket closed" to most of these, and a client would look for another master for two minutes."""
     there, here = sides(authority, Authority(tmp_path, "other"))
-    for engine in (NATIVE, GRPCIO):
+    for engine in (ASYNCIO, GRPCIO):
         async with served(there, engine) as address:
             with pytest.raises(TlsRefused, match=told):
                 await ask(address, here)

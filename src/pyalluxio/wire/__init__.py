@@ -1,4 +1,4 @@
-"""The wire: messages, SASL, service tables, status mapping, servers on three engines, client channels."""
+"""The wire: messages, SASL, service tables, status mapping, servers on two engines, client channels."""
 
 import os
 

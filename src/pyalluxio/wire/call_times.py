@@ -1,14 +1,9 @@
-"""Durations and failures of a server's calls, by RPC, for all engines.
-
-A status call takes a few microseconds, so counting must be much faster: calls that are answered in one step of the
-event loop share two clock readings, and count with the duration of the whole step.
-"""
+"""Durations and failures of a server's calls, by RPC."""
 
 from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Sequence
 
 from pyalluxio.errors import Status
 from pyalluxio.obs.exposition import Samples
@@ -75,12 +70,3 @@ class CallTimes:
             histogram.clear()
         self.failures.clear()
         self.direct_count = 0
-
-
-def observe_step(histograms: Sequence[Histogram], answered: list[int], seconds: float) -> None:
-    """Count the calls that one step answered; `answered` has their positions in `histograms`, in any order."""
-    first = answered[0]
-    times = answered.count(first)
-    histograms[first].observe(seconds, times)
-    if times < len(answered):  # rare: under load, most calls are for the same RPC
-        observe_step(histograms, [position for position in answered if position != first], seconds)

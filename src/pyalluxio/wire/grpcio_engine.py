@@ -64,7 +64,7 @@ class GrpcioEngine:
             port: int = server.add_insecure_port(self._address)
         else:
             port = server.add_secure_port(self._address, tls.server_credentials(requires_certificate=tls.is_mutual))
-        if port == 0 and not self._address.startswith("unix:"):
+        if port == 0:
             raise RuntimeError("the address cannot be bound")
         await server.start()
         self._server = server

@@ -1,10 +1,9 @@
-"""A gRPC server for a table of handlers, on one of three engines.
+"""A gRPC server for a table of handlers, on one of two engines.
 
 `asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio` is
-the only one with TLS; it limits each message, and the connections. `native` (pygrpc-native) runs HTTP/2 and gRPC
-outside the GIL and forwards request streams to a grpcio server; its library has neither of these limits.
-All engines call the same handlers and behave in the same way for callers; every test of the wire runs on all of
-them. Python clients make their unary calls on a second port, see `direct`.
+the only one with TLS; it limits each message, and the connections.
+Both call the same handlers and behave in the same way for callers; the tests of the wire run on both. Python clients
+make their unary calls on a second port, see `direct`.
 """
 
 from __future__ import annotations
@@ -13,7 +12,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
-from importlib.util import find_spec
 
 from pyalluxio.errors import ConfigurationError, InvariantViolated
 from pyalluxio.wire import sasl_service
@@ -28,9 +26,10 @@ from pyalluxio.wire.sasl_service import STALE_AFTER_S, Authenticator, SaslServic
 
 log = logging.getLogger(__name__)
 
-NATIVE = "native"
 ASYNCIO = "asyncio"
 GRPCIO = "grpcio"
+# Another name for ASYNCIO, which configuration files of version 0.2 may contain.
+NATIVE = "native"
 STALE_CHECK_INTERVAL_S = 3600.0
 BUDGET_TICK_S = 1.0
 
@@ -45,7 +44,7 @@ class Server:
         handlers: Sequence[Handler],
         *,
         authenticator: Authenticator | None = None,
-        engine: str = GRPCIO,
+        engine: str = ASYNCIO,
         options: ServerOptions | None = None,
         on_fatal: Callable[[InvariantViolated], None] | None = None,
         times: CallTimes | None = None,
@@ -169,22 +168,10 @@ def build_engine(
     on_fatal: Callable[[InvariantViolated], None] | None,
     times: CallTimes,
 ) -> Engine:
-    """Return the engine `name`; grpcio if the native one has no wheel for this machine, and for TLS."""
+    """Return the engine `name`; grpcio for TLS."""
     if options.tls is not None:
         name = GRPCIO
-    if name == NATIVE and find_spec("pygrpc_native") is None:
-        log.warning("pygrpc-native has no wheel for this machine; serving %s with grpcio, which is slower.", address)
-        name = GRPCIO
-    if name == NATIVE:
-        from pyalluxio.wire.native_engine import NativeEngine
-
-        log.warning(
-            "The engine NATIVE on %s limits neither the size of a message nor the number of connections, so any caller "
-            "can fill this process's memory. Prefer alluxio.master.rpc.engine=ASYNCIO.",
-            address,
-        )
-        return NativeEngine(address, handlers, gate, options, on_fatal, times)
-    if name == ASYNCIO:
+    if name in (ASYNCIO, NATIVE):
         from pyalluxio.wire.http2.engine import AsyncioEngine
 
         return AsyncioEngine(address, handlers, gate, options, on_fatal, times)
@@ -192,4 +179,4 @@ def build_engine(
         from pyalluxio.wire.grpcio_engine import GrpcioEngine
 
         return GrpcioEngine(address, handlers, gate, options, on_fatal, times)
-    raise ConfigurationError(f"There is no RPC engine {name!r}; use {NATIVE!r}, {ASYNCIO!r} or {GRPCIO!r}.")
+    raise ConfigurationError(f"There is no RPC engine {name!r}; use {ASYNCIO!r} or {GRPCIO!r}.")

@@ -83,7 +83,7 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.options import authenticator, direct_port, group_mapping, server_options
 from pyalluxio.wire.properties import OF_A_MASTER, properties_of
-from pyalluxio.wire.server import ASYNCIO, GRPCIO, NATIVE, Server
+from pyalluxio.wire.server import Server
 from pyalluxio.wire.tls import Tls
 
 log = logging.getLogger(__name__)
@@ -240,10 +240,10 @@ class MasterProcess:
         served = [*handlers(parts), *handlers_of(process_service.SERVICE, process)]
         pages.own_calls.serve(with_administration_audited(master, served))
         options = server_options(conf, "master", self._tls)
-        engine = conf.enum("alluxio.master.rpc.engine").lower()
         server_of = functools.partial(
             Server,
             authenticator=authenticator(conf, groups),
+            engine=conf.enum("alluxio.master.rpc.engine").lower(),
             on_fatal=self._fail,
             times=master.call_times,
         )
@@ -251,17 +251,13 @@ class MasterProcess:
             conf.text("alluxio.master.bind.host"),
             conf.integer("alluxio.master.rpc.port"),
             served,
-            # The native engine does not report the origin of request streams.
-            engine=ASYNCIO if engine == NATIVE and workers_allowed.is_needed else engine,
             options=options,
             direct_port=direct_port(conf, "master"),
         )
         await server.start()
         official = OfficialLeader(conf, master.other_leader, self._options_to_masters(user), master.clock.now_ms)
         job_server_of = functools.partial(
-            server_of,
-            engine=GRPCIO if engine == GRPCIO else ASYNCIO,
-            options=dataclasses.replace(options, descriptors_share=JOB_PORT_SHARE),
+            server_of, options=dataclasses.replace(options, descriptors_share=JOB_PORT_SHARE)
         )
         job_port = JobPort(job_port_of(conf), job_handlers(parts, served, official), job_server_of)
         self._rpc_port, self._web_port = pages.rpc_port, pages.web_port = server.port, web.port
