@@ -29,7 +29,7 @@ from tests.e2e import cluster, worker_processes
 from tests.e2e.cluster import HOST, PROCESSES, Cluster
 from tests.e2e.worker_processes import FIRST_SERVING, KERNELS_CHOICE, MAIN, cpu_s
 
-from pyalluxio.processes.worker.freed_memory import keep_freed_memory
+from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.frames import write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb

@@ -24,7 +24,7 @@ from pathlib import Path
 import uvloop
 
 from pyalluxio.errors import NotFound
-from pyalluxio.processes.worker.freed_memory import keep_freed_memory
+from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.frames import write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb

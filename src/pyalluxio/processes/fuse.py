@@ -27,7 +27,7 @@ from pyalluxio.fuse.connection import Connection
 from pyalluxio.fuse.options import MountOptions
 from pyalluxio.fuse.requests import Requests
 from pyalluxio.fuse.tree import Tree
-from pyalluxio.processes.worker.freed_memory import keep_freed_memory
+from pyalluxio.processes.freed_memory import keep_freed_memory
 
 log = logging.getLogger(__name__)
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from pyalluxio.conf import is_secret
 from pyalluxio.conf.addresses import own_host, worker_host
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.processes import proxy_address
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.local.starting import Port
-from pyalluxio.processes.proxy import proxy_address
 from pyalluxio.wire.tls import ENABLED as TLS_ENABLED
 from pyalluxio.wire.tls import Tls
 

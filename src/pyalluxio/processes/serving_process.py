@@ -21,8 +21,8 @@ import uvloop
 
 from pyalluxio import __version__
 from pyalluxio.errors import AlluxioError
+from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
-from pyalluxio.processes.worker.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.wire.options import group_mapping
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.link import Link

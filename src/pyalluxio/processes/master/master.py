@@ -70,13 +70,13 @@ from pyalluxio.processes.master.file_handlers import with_administration_audited
 from pyalluxio.processes.master.job_port import JobPort
 from pyalluxio.processes.master.leader_seen import LeaderSeen
 from pyalluxio.processes.master.listed_journals import ListedJournals
-from pyalluxio.processes.master.master_addresses import rpc_address_of, rpc_addresses
 from pyalluxio.processes.master.master_numbers import MasterNumbers
 from pyalluxio.processes.master.master_pages import MasterPages
 from pyalluxio.processes.master.master_services import Parts, handlers, job_handlers
 from pyalluxio.processes.master.official_leader import OfficialLeader
 from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.processes.process_service import ProcessService
+from pyalluxio.processes.setup.master_addresses import rpc_address_of, rpc_addresses
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web.server import WebServer, bind
 from pyalluxio.wire.channel import Channel, ChannelOptions

@@ -22,12 +22,12 @@ import uvloop
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.obs import log as logs
-from pyalluxio.processes import installation
+from pyalluxio.processes import installation, proxy_address
+from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.processes.local import proc, ready
-from pyalluxio.processes.proxy import proxy_address, proxy_service
-from pyalluxio.processes.proxy.proxy_address import BIND_HOST, PORT
+from pyalluxio.processes.proxy import proxy_service
 from pyalluxio.processes.proxy.proxy_service import Place, Plan
-from pyalluxio.processes.worker.freed_memory import keep_freed_memory
+from pyalluxio.processes.proxy_address import BIND_HOST, PORT
 from pyalluxio.proxy.access_keys import KEYS_FILE
 from pyalluxio.proxy.connections import STOP_GRACE_S
 

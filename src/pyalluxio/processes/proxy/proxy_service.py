@@ -15,7 +15,7 @@ from typing import NamedTuple
 from pyalluxio import __version__
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, ConfigurationError
-from pyalluxio.processes.proxy import proxy_address
+from pyalluxio.processes import proxy_address
 from pyalluxio.proxy import connections
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
 from pyalluxio.proxy.application import Application

@@ -19,9 +19,9 @@ from pyalluxio.errors import ConfigurationError, FailedPrecondition, Unavailable
 from pyalluxio.journal.disk.format import format_journal, is_formatted
 from pyalluxio.journal.quorum.founding import Found, Step, next_step
 from pyalluxio.passwords import without_passwords
-from pyalluxio.processes.master.master_addresses import rpc_addresses
 from pyalluxio.processes.setup.format import master_content
 from pyalluxio.processes.setup.founding_record import FoundingRecord
+from pyalluxio.processes.setup.master_addresses import rpc_addresses
 from pyalluxio.raft.messages import NO_INDEX, Peer
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.handlers import Call, handlers_of
