@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.processes.local import health
+from pyalluxio.processes.local import local_process
 from pyalluxio.processes.local.local_process import LocalProcess
 
 # Announces itself as the real ones do; stops at SIGTERM unless it is stubborn.
@@ -44,7 +44,7 @@ MakeProcess = Callable[..., LocalProcess]
 @pytest.fixture
 def make_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[MakeProcess]:
     """Return a function that makes processes of one folder; all of them are killed at the end of the test."""
-    monkeypatch.setattr(health, "why_unhealthy", lambda role, address, timeout_s, tls: None)
+    monkeypatch.setattr(local_process, "why_unhealthy", lambda role, address, timeout_s, tls: None)
     made: list[LocalProcess] = []
 
     def make(behaviour: str = "", name: str = "master", **overrides: str) -> LocalProcess:

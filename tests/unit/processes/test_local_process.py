@@ -13,7 +13,7 @@ import pytest
 from pyalluxio import __version__
 from pyalluxio.cli.cluster import process_status
 from pyalluxio.errors import Unavailable
-from pyalluxio.processes.local import health
+from pyalluxio.processes.local import local_process
 from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
 from tests.configuration import conf_of
 from tests.unit.processes.conftest import MakeProcess
@@ -157,7 +157,9 @@ def test_unhealthy_has_a_reason(make_process: MakeProcess, monkeypatch: pytest.M
     process = started(make_process())
     identity = process.running()
     assert identity is not None
-    monkeypatch.setattr(health, "why_unhealthy", lambda role, address, timeout_s, tls: f"no answer from {address}")
+    monkeypatch.setattr(
+        local_process, "why_unhealthy", lambda role, address, timeout_s, tls: f"no answer from {address}"
+    )
     assert process.why_unhealthy(identity) == "no answer from 127.0.0.1:1"
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.processes.local import health, starting
+from pyalluxio.processes.local import local_process, starting
 from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
 from pyalluxio.processes.local.proc import Identity
 from pyalluxio.processes.local.starting import Interrupted, Port
@@ -85,7 +85,7 @@ def test_an_unhealthy_process_is_an_error_and_left_alone(
     """Killing it would destroy the evidence, or end a slow but living master."""
     process = make_process()
     starting.start(process, [], [], TIMEOUT_S)
-    monkeypatch.setattr(health, "why_unhealthy", lambda role, address, timeout_s, tls: "no answer")
+    monkeypatch.setattr(local_process, "why_unhealthy", lambda role, address, timeout_s, tls: "no answer")
     with pytest.raises(StartFailed, match="unhealthy: no answer.*`process stop master` stops it"):
         starting.start(process, [], [], TIMEOUT_S)
     assert process.running() is not None
@@ -93,7 +93,7 @@ def test_an_unhealthy_process_is_an_error_and_left_alone(
 
 def test_one_that_serves_no_one_is_no_success(make_process: MakeProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     """A master that the quorum refuses runs and answers: only its own report shows that it is of no use."""
-    monkeypatch.setattr(health, "why_unhealthy", lambda role, address, timeout_s, tls: "nobody lets it in.")
+    monkeypatch.setattr(local_process, "why_unhealthy", lambda role, address, timeout_s, tls: "nobody lets it in.")
     process = make_process()
     with pytest.raises(StartFailed, match=r"unhealthy: nobody lets it in\. It keeps running"):
         starting.start(process, [], [], TIMEOUT_S)
@@ -117,7 +117,7 @@ def test_a_process_that_is_ending_is_waited_for_and_started_again(
         os.kill(ending.pid, signal.SIGTERM)
         return "Connection refused"
 
-    monkeypatch.setattr(health, "why_unhealthy", ends)
+    monkeypatch.setattr(local_process, "why_unhealthy", ends)
     outcome = starting.start(process, [], [], TIMEOUT_S)
     assert not outcome.ran_before
     assert outcome.identity != ending
@@ -131,7 +131,7 @@ def test_health_is_asked_for_as_long_as_the_user_waits(
     process = make_process()
     starting.start(process, [], [], TIMEOUT_S)
     asked: list[float] = []
-    monkeypatch.setattr(health, "why_unhealthy", lambda role, address, timeout_s, tls: asked.append(timeout_s))
+    monkeypatch.setattr(local_process, "why_unhealthy", lambda role, address, timeout_s, tls: asked.append(timeout_s))
     for timeout_s in (2.0, 60.0, 0.0):
         starting.start(process, [], [], timeout_s)
     assert asked == [2.0, 5.0, 5.0]

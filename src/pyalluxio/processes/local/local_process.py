@@ -11,6 +11,7 @@ Properties are passed in the environment, never on the command line, which every
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import os
@@ -18,14 +19,25 @@ import signal
 import subprocess
 import sys
 import time
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from pyalluxio.errors import AlluxioError, RemovedFromQuorum, Unavailable
-from pyalluxio.processes.local import handover, health, proc, ready
+from pyalluxio.errors import (
+    AlluxioError,
+    ConfigurationError,
+    DeadlineExceeded,
+    RemovedFromQuorum,
+    TlsRefused,
+    Unavailable,
+)
+from pyalluxio.processes.local import handover, proc, ready
 from pyalluxio.processes.local.proc import Identity
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.gen import version_pb2
+from pyalluxio.wire.methods import method
+from pyalluxio.wire.tls import Tls, client_context
 
 FOLDER_MODE = 0o750
 START_TIMEOUT_S = 60.0
@@ -34,6 +46,9 @@ KILL_TIMEOUT_S = 10.0
 HEALTH_TIMEOUT_S = 5.0
 POLL_INTERVAL_S = 0.02
 LAST_LINE_BYTES_MAX = 4096
+
+VERSION_SERVICE = "alluxio.grpc.version.ServiceVersionClientService"
+SERVICE_OF_ROLE = {"master": "META_MASTER_CLIENT_SERVICE", "worker": "BLOCK_WORKER_CLIENT_SERVICE"}
 
 
 class StartFailed(AlluxioError):
@@ -115,11 +130,11 @@ class LocalProcess:
         if facts is None:
             # Its own file may be missing, but its port is still open.
             if self.rpc and proc.listens(identity.pid, int(self.rpc.rpartition(":")[2])):
-                return health.why_unhealthy(self.role, self.rpc, timeout_s, self.tls)
+                return why_unhealthy(self.role, self.rpc, timeout_s, self.tls)
             return f"it does not serve yet (see {self.log})"
         if "error" in facts:
             return str(facts["error"])
-        return health.why_unhealthy(self.role, str(facts["rpc"]), timeout_s, self.tls)
+        return why_unhealthy(self.role, str(facts["rpc"]), timeout_s, self.tls)
 
     def start(self) -> Identity:
         """Start the process detached from this terminal and return at once; `wait_until_ready` comes next."""
@@ -248,3 +263,48 @@ def make_folder(path: Path) -> None:
             f"Cannot create the folder {path} ({error.strerror}): let this user write to {path.parent}, or choose "
             "another folder."
         ) from error
+
+
+def why_unhealthy(role: str, address: str, timeout_s: float, tls: Tls | None = None) -> str | None:
+    """Return None when the process at `address` ("host:port") answers; else the reason. A standby master is healthy."""
+    if role == "proxy":
+        return _why_proxy_unhealthy(address, timeout_s, tls)
+    try:
+        asyncio.run(_ask(SERVICE_OF_ROLE[role], address, timeout_s, tls))
+    except DeadlineExceeded:
+        return f"no answer from {address} within {timeout_s:g} s"
+    except (TlsRefused, ConfigurationError) as error:
+        return str(error)
+    except AlluxioError as error:
+        return f"{address} answers: {error}"
+    return None
+
+
+def _why_proxy_unhealthy(address: str, timeout_s: float, tls: Tls | None) -> str | None:
+    """A proxy that answers is healthy, also while it waits for a leader."""
+    import http.client
+
+    host, _, port = address.rpartition(":")
+    try:
+        if tls is None:
+            connection = http.client.HTTPConnection(host, int(port), timeout=timeout_s)
+        else:
+            context = client_context(tls)
+            context.check_hostname = False  # it is asked by its address, and nothing is sent to it
+            connection = http.client.HTTPSConnection(host, int(port), timeout=timeout_s, context=context)
+        with closing(connection):
+            connection.request("GET", "/health/live")
+            status = connection.getresponse().status
+    except (OSError, http.client.HTTPException, ConfigurationError) as error:
+        return f"no answer from {address}: {error}"
+    return None if status == 200 else f"{address} answers with the status {status}"
+
+
+async def _ask(service: str, address: str, timeout_s: float, tls: Tls | None) -> None:
+    channel = Channel(address, ChannelOptions(tls=tls))
+    try:
+        rpc = method(VERSION_SERVICE, "getServiceVersion")
+        request = version_pb2.GetServiceVersionPRequest(serviceType=service, allowedOnStandbyMasters=True)
+        await channel.unary(rpc, request, timeout_s, authenticated=False)
+    finally:
+        await channel.close()

@@ -70,7 +70,7 @@ from pyalluxio.processes.master.file_handlers import with_administration_audited
 from pyalluxio.processes.master.job_port import JobPort
 from pyalluxio.processes.master.leader_seen import LeaderSeen
 from pyalluxio.processes.master.listed_journals import ListedJournals
-from pyalluxio.processes.master.master_numbers import MasterNumbers
+from pyalluxio.processes.master.master_gauges import MasterNumbers
 from pyalluxio.processes.master.master_pages import MasterPages
 from pyalluxio.processes.master.master_services import Parts, handlers, job_handlers
 from pyalluxio.processes.master.official_leader import OfficialLeader

@@ -8,26 +8,32 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from typing import Any
+from urllib.parse import quote
 
+from pyalluxio import ufs
 from pyalluxio.client.admin.quorum import SERVICE, QuorumAdministration
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import journal_addresses, own_journal_address, split
-from pyalluxio.errors import ConfigurationError, FailedPrecondition, Unavailable
+from pyalluxio.errors import AlluxioError, ConfigurationError, FailedPrecondition, Unavailable
 from pyalluxio.journal.disk.format import format_journal, is_formatted
 from pyalluxio.journal.quorum.founding import Found, Step, next_step
+from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.passwords import without_passwords
 from pyalluxio.processes.setup.format import master_content
-from pyalluxio.processes.setup.founding_record import FoundingRecord
 from pyalluxio.processes.setup.master_addresses import rpc_addresses
 from pyalluxio.raft.messages import NO_INDEX, Peer
+from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.handlers import Call, handlers_of
 from pyalluxio.wire.options import authenticator, group_mapping, server_options
 from pyalluxio.wire.server import Server
 from pyalluxio.wire.tls import Tls
+
+RECORD_TEXT = b"A cluster of this name was founded. While this file exists, its masters do not format empty volumes.\n"
 
 ASK_EVERY_S = 0.25
 # The other masters ask a few more times before this one ends, so that they need not wait for its start.
@@ -35,6 +41,50 @@ LINGER_S = 0.75
 STORAGE_TIMEOUT_S = 20.0
 # A master with a journal starts without its under storage, and must not wait long for it.
 RECORD_TIMEOUT_S = 5.0
+
+
+class FoundingRecord:
+    """The file in the root under storage which records that a cluster of some name was founded.
+
+    It outlives all volumes of the masters, and so distinguishes a new cluster from one that lost its journals. Both
+    calls raise ConfigurationError if the under storage cannot be used.
+    """
+
+    def __init__(self, conf: Configuration, name: str) -> None:
+        self._conf = conf
+        self._mount = root_mount(conf)
+        self.uri = f"{self._mount.ufs_uri.rstrip('/')}/{PERSISTENCE_FOLDER}/founded-{quote(name, safe='')}"
+
+    async def exists(self, timeout_s: float) -> bool:
+        async with self._storage(timeout_s) as storage:
+            return await storage.status(self.uri) is not None
+
+    async def keep(self, timeout_s: float) -> None:
+        """Write the record, unless it exists or the root is mounted read-only."""
+        if self._mount.read_only:
+            return
+        async with self._storage(timeout_s) as storage:
+            if await storage.status(self.uri) is None:
+                await storage.write(self.uri, RECORD_TEXT)
+
+    @asynccontextmanager
+    async def _storage(self, timeout_s: float) -> AsyncIterator[ufs.Ufs]:
+        root = self._mount.ufs_uri
+        storage = ufs.open(root, dict(self._mount.properties), self._conf)
+        try:
+            async with asyncio.timeout(timeout_s):
+                # A missing folder may be a missing mount: it proves nothing, and must not be created.
+                if not storage.is_object_store and await storage.status(root) is None:
+                    raise ConfigurationError("it does not exist; mount or create it.")
+                yield storage
+        except TimeoutError:
+            raise ConfigurationError(
+                f"The root under storage {root} did not answer within {timeout_s:g} s; check its address."
+            ) from None
+        except AlluxioError as error:
+            raise ConfigurationError(f"The root under storage {root} cannot be used: {error}") from None
+        finally:
+            await storage.close()
 
 
 class FirstStart:
