@@ -15,7 +15,7 @@ from pyalluxio.processes.local.local_process import LocalProcess
 # Announces itself as the real ones do; stops at SIGTERM unless it is stubborn.
 SERVER = """
 import os, signal, socket, sys
-from pyalluxio.processes import ready
+from pyalluxio.processes.local import ready
 behaviour = os.environ.get("TEST_BEHAVIOUR", "")
 print("this is the output", flush=True)
 if behaviour == "stubborn":

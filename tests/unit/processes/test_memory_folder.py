@@ -11,7 +11,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.setup import format as formatting
-from pyalluxio.processes.worker.memory_folder import KEY, refuse_foreign
+from pyalluxio.processes.setup.memory_folder import KEY, refuse_foreign
 from tests.configuration import conf_of
 
 
@@ -26,7 +26,7 @@ def test_own_folder_is_taken_and_a_missing_one_is_made_later(tmp_path: Path) -> 
 
 def test_somebody_elses_folder_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """All users may create folders in shared memory, and can guess the name that this user's worker would take."""
-    monkeypatch.setattr("pyalluxio.processes.worker.memory_folder.ROOT_ID", -1)
+    monkeypatch.setattr("pyalluxio.processes.setup.memory_folder.ROOT_ID", -1)
     foreign = conf(tmp_path, os.geteuid() + 1)
     with pytest.raises(
         ConfigurationError, match=rf"{tmp_path} was created by another user \(id {os.geteuid()}\).*{KEY}"

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from pyalluxio.errors import ConfigurationError, FailedPrecondition
 from pyalluxio.journal.disk.format import format_journal, is_formatted, refuse_in_use
 from pyalluxio.processes.local.local_process import LocalProcess, make_folder
-from pyalluxio.processes.worker.memory_folder import refuse_foreign
+from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.worker.disk.blocks import IDENTITY_FILE, is_in_use
 
 if TYPE_CHECKING:

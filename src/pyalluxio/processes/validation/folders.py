@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.journal.options import JournalOptions
-from pyalluxio.processes.worker.memory_folder import refuse_foreign
+from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.web.views.words import size
 from pyalluxio.worker.disk.tier_config import tier_directories
 

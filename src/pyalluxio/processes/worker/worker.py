@@ -34,8 +34,8 @@ from pyalluxio.processes import blocks_after_logout, process_service
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.local import ready
 from pyalluxio.processes.process_service import ProcessService, superusers_of_worker
+from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.processes.worker import serving_pool, worker_port
-from pyalluxio.processes.worker.memory_folder import refuse_foreign
 from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.web import worker_app
