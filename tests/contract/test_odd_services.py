@@ -22,8 +22,8 @@ from pyalluxio import ufs
 from pyalluxio.conf import Configuration
 from pyalluxio.ufs import CreateOptions, Ufs
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.s3 import copy as s3_copy
-from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits
+from pyalluxio.ufs.s3 import multipart
+from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
 from pyalluxio.ufs.s3.s3 import S3Objects
 from pyalluxio.ufs.s3.services import Service, service_at
 from pyalluxio.ufs.s3.settings import of_s3
@@ -192,7 +192,7 @@ async def test_a_copy_outlasts_a_busy_service(
     odd: OddService, s3: S3Server, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One part of ten thousand that is refused a few times must not cost the others, which took hours."""
-    monkeypatch.setattr(s3_copy, "PART_PAUSES_S", (0.01, 0.01, 0.01))
+    monkeypatch.setattr(multipart, "PART_PAUSES_S", (0.01, 0.01, 0.01))
     odd.answer(copies_a_part, s3_error(503, "SlowDown"), times=3)
     store = ufs.open(f"s3://{bucket}", options(s3, odd, max_error_retry="0"))
     await put(store, "/large", bytes(LARGE))

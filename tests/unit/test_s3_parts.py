@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits, hash_of_parts, parts_in
+from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits, hash_of_parts, parts_in
 from pyalluxio.ufs.s3.services import service_at
 
 LIMITS = PartLimits()

@@ -20,8 +20,7 @@ from pyalluxio.ufs import registry
 from pyalluxio.ufs.objects import obstore_objects, upload_buffer
 from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 from pyalluxio.ufs.objects.upload_buffer import UploadMemory
-from pyalluxio.ufs.s3.parts import Cut
-from pyalluxio.ufs.s3.upload import S3Writer
+from pyalluxio.ufs.s3.multipart import Cut, S3Writer
 from tests.waiting import until
 
 KB = 1 << 10

@@ -31,8 +31,14 @@ from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
 from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
-from pyalluxio.ufs.objects.obstore_client import READ_TIMEOUT_S, client_options, upload_timeout_s
-from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES, ObstoreObjects, stored
+from pyalluxio.ufs.objects.obstore_objects import (
+    READ_TIMEOUT_S,
+    UPLOADED_BYTES,
+    ObstoreObjects,
+    client_options,
+    stored,
+    upload_timeout_s,
+)
 from pyalluxio.ufs.objects.unusual_keys import is_path
 
 log = logging.getLogger(__name__)

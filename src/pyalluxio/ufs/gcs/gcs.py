@@ -12,8 +12,13 @@ from pyalluxio.conf import Configuration
 from pyalluxio.ufs.gcs.requests import GcsRequests
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.objects import Permissions
-from pyalluxio.ufs.objects.obstore_client import READ_TIMEOUT_S, client_options, upload_timeout_s
-from pyalluxio.ufs.objects.obstore_objects import UPLOADED_BYTES, ObstoreObjects
+from pyalluxio.ufs.objects.obstore_objects import (
+    READ_TIMEOUT_S,
+    UPLOADED_BYTES,
+    ObstoreObjects,
+    client_options,
+    upload_timeout_s,
+)
 from pyalluxio.ufs.s3.settings import gcs_endpoint, mode
 
 log = logging.getLogger(__name__)

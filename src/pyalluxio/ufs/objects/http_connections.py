@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import SplitResult
 from urllib.request import getproxies, proxy_bypass
 
-from pyalluxio.ufs.objects.obstore_client import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
+from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 
 RETRIES = 3
 _BUSY = (HTTPStatus.INTERNAL_SERVER_ERROR, HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE)

@@ -13,6 +13,7 @@ import contextlib
 import functools
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from datetime import timedelta
 from typing import Any, TypeVar
 
 import msgspec
@@ -28,6 +29,10 @@ from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 log = logging.getLogger(__name__)
 
+CONNECT_TIMEOUT_S = 5.0
+READ_TIMEOUT_S = 50.0
+LOWEST_BYTES_PER_S = 50_000  # of an upload to Google Cloud or Azure
+
 PART_BYTES = 16 << 20
 PARTS_AT_ONCE = 2
 UPLOADED_BYTES = PARTS_AT_ONCE * PART_BYTES  # sent by one file at a time
@@ -38,6 +43,30 @@ PAGE_KEYS = 1000
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
 
 _T = TypeVar("_T")
+
+
+def client_options(read_timeout_s: float = READ_TIMEOUT_S) -> Any:
+    """Return options for a store that ends requests without progress, but no others.
+
+    The default of obstore would end every transfer after 30 seconds.
+
+    read_timeout_s  silence that ends a request
+    """
+    return {
+        "allow_http": True,
+        "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S),
+        "read_timeout": timedelta(seconds=read_timeout_s),
+        "timeout": timedelta(days=1),  # for a whole transfer, whose reader may be slow
+    }
+
+
+def upload_timeout_s(length_bytes: int, read_timeout_s: float = READ_TIMEOUT_S) -> float:
+    """Return the read timeout for requests that together send this many bytes.
+
+    A read timeout starts with the request, and the service sends nothing while it receives a file. So the timeout of an
+    upload allows for its size and a slow connection.
+    """
+    return read_timeout_s + length_bytes / LOWEST_BYTES_PER_S
 
 
 class ObstoreObjects(Objects):

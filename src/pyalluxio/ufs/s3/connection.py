@@ -21,7 +21,7 @@ from typing import Any
 
 import msgspec
 
-from pyalluxio.ufs.objects.obstore_client import CONNECT_TIMEOUT_S, client_options
+from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, client_options
 from pyalluxio.ufs.s3 import listing as s3_listing
 from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
 

@@ -25,15 +25,13 @@ from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
-from pyalluxio.ufs.s3 import copy as s3_copy
 from pyalluxio.ufs.s3.connection import EXPRESS, Connection, connect, located
 from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
 from pyalluxio.ufs.s3.listing import PARSED
-from pyalluxio.ufs.s3.parts import hash_of_parts
+from pyalluxio.ufs.s3.multipart import S3Writer, copy_object, hash_of_parts
 from pyalluxio.ufs.s3.services import AMAZON, service_at
 from pyalluxio.ufs.s3.settings import S3Settings
-from pyalluxio.ufs.s3.upload import S3Writer
 
 log = logging.getLogger(__name__)
 
@@ -303,7 +301,7 @@ class S3Objects(ObstoreObjects):
 
     async def copy(self, source: Stored, target: str) -> None:
         await self._store()
-        await s3_copy.copy(self, self._service, source, target)
+        await copy_object(self, self._service.limits, source, target, can_copy_parts=self._service.copies_parts)
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
-from pyalluxio.ufs.s3.parts import MIB, Cut, PartLimits
+from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,347 @@
+"""Uploads and copies in parts, and the sizes of those parts.
+
+The content hash of a file depends on its parts, so a copy only has the same hash if it has the same parts as its
+source.
+
+Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html for Amazon's limits
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import hashlib
+import logging
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
+from pyalluxio.ufs.interface import UfsWriter
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.object_errors import NotOffered
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.objects.obstore_objects import PARTS_AT_ONCE
+from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+
+log = logging.getLogger(__name__)
+
+MIB = 1 << 20
+_COUNT = re.compile(r"-(\d+)$")
+_MD5 = re.compile(r"[0-9a-f]{32}")
+
+ABORT_WAIT_S = 10.0
+LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which halves the memory
+
+COPIED_PARTS_AT_ONCE = 8
+# A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
+PART_PAUSES_S = (1.0, 4.0, 16.0)
+_KEPT = ("ContentType", "ContentEncoding", "CacheControl", "ContentDisposition", "ContentLanguage", "Metadata")
+
+
+@dataclass(frozen=True, slots=True)
+class Cut:
+    """The sizes of a file's parts, of which the last may be smaller.
+
+    grows_after  after every this many parts, they grow by `first_bytes`; 0 if all are equal
+    """
+
+    first_bytes: int
+    grows_after: int = 0
+
+    def part_bytes(self, index: int) -> int:
+        """Return the size of a part, the first being 0."""
+        return self.first_bytes * (1 + (index // self.grows_after if self.grows_after else 0))
+
+    def ranges(self, length_bytes: int) -> Iterator[tuple[int, int]]:
+        """Yield (begin, end) of the parts of a file."""
+        begin = index = 0
+        while begin < length_bytes:
+            end = min(begin + self.part_bytes(index), length_bytes)
+            yield begin, end
+            begin, index = end, index + 1
+
+    def count(self, length_bytes: int) -> int:
+        """Return how many parts a file has."""
+        done = 0
+        while self.grows_after and length_bytes > (step := self.part_bytes(done) * self.grows_after):
+            length_bytes -= step
+            done += self.grows_after
+        return done + -(-length_bytes // self.part_bytes(done))
+
+
+@dataclass(frozen=True, slots=True)
+class PartLimits:
+    """The limits of a service, and of this program's memory for it.
+
+    part_bytes           of uploads, unless the file needs larger ones
+    parts_max            parts of one file
+    buffered_max_bytes   the largest part that is kept in memory
+    streamed             the parts of a file whose length is unknown at the beginning
+    copied_bytes         for copies that cannot keep their hash, unless the file needs larger ones
+    copied_max_bytes     the largest object that one request can copy
+    """
+
+    part_bytes: int = 16 * MIB
+    parts_max: int = 10_000
+    buffered_max_bytes: int = 512 * MIB
+    streamed: Cut = Cut(16 * MIB, grows_after=500)  # small files need little memory, and 1.7 TB fit into 10,000 parts
+    copied_bytes: int = 512 * MIB
+    copied_max_bytes: int = 5 << 30
+
+    def of_upload(self, length_bytes: int | None) -> Cut:
+        """Return the parts of a new file: equal ones if its length is known, as some services require.
+
+        Raises:   InvalidArgument: the file is too large for the largest parts.
+        """
+        if length_bytes is None:
+            return self.streamed
+        size = self._size(length_bytes, self.part_bytes)
+        if size > self.buffered_max_bytes:
+            raise InvalidArgument(
+                f"A file of {length_bytes} bytes is too large for a bucket: {self.parts_max} parts of "
+                f"{self.buffered_max_bytes} bytes are the limit. Split it."
+            )
+        return Cut(size)
+
+    def is_uploaded_here(self, length_bytes: int, content_hash: str | None) -> bool:
+        """Return whether an object has the parts that this program would have given it."""
+        return self._known(length_bytes, parts_in(content_hash), self.part_bytes) is not None
+
+    def of_copy(self, length_bytes: int, content_hash: str | None, first_bytes: int | None) -> Cut:
+        """Return the parts of a copy: those of the object if they can be determined, else large ones.
+
+        first_bytes  the size of the object's first part, None if unknown
+        """
+        known = self._known(length_bytes, parts_in(content_hash), first_bytes or self.part_bytes)
+        return known or Cut(self._size(length_bytes, self.copied_bytes))
+
+    def _known(self, length_bytes: int, count: int, first_bytes: int) -> Cut | None:
+        cuts = (Cut(first_bytes), Cut(self._size(length_bytes, self.part_bytes)), self.streamed)
+        return next((cut for cut in cuts if count and cut.count(length_bytes) == count <= self.parts_max), None)
+
+    def _size(self, length_bytes: int, least_bytes: int) -> int:
+        """Return the size of equal parts, in whole MiB, of which a file has few enough."""
+        return max(least_bytes, -(-length_bytes // (self.parts_max * MIB)) * MIB)
+
+
+def parts_in(content_hash: str | None) -> int:
+    """Return the number of parts in a hash, 0 if the object was uploaded as a whole."""
+    found = _COUNT.search(content_hash or "")
+    return int(found[1]) if found else 0
+
+
+def hash_of_parts(tags: Sequence[str]) -> str | None:
+    """Return the hash of a file with these parts; None if the service's hashes differ from Amazon's."""
+    digests = [tag.strip('"') for tag in tags]
+    if not all(_MD5.fullmatch(digest) for digest in digests):
+        return None
+    whole = hashlib.md5(b"".join(bytes.fromhex(digest) for digest in digests), usedforsecurity=False)
+    return f"{whole.hexdigest()}-{len(digests)}"
+
+
+class S3Requests(Protocol):
+    """The requests to one bucket that uploads and copies consist of; `s3.py` sends them."""
+
+    encryption: dict[str, str]
+
+    def place_of(self, key: str) -> dict[str, str]: ...
+    async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
+    async def head(self, key: str) -> Stored | None: ...
+    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None: ...
+    async def begin_upload(self, key: str, **about: Any) -> str: ...
+    async def complete_upload(self, key: str, upload_id: str, tags: Sequence[str]) -> str | None: ...
+    async def abort_upload(self, key: str, upload_id: str) -> None: ...
+
+
+class S3Writer(UfsWriter):
+    """Uploads a file as one object, or in parts if it is larger than a part.
+
+    It keeps the part that is being filled and those that are being uploaded, each in an `UploadBuffer`.
+    """
+
+    def __init__(self, objects: S3Requests, key: str, cut: Cut, parts_max: int) -> None:
+        self._objects = objects
+        self._key = key
+        self._cut = cut
+        self._parts_max = parts_max
+        self._buffer = UploadBuffer()
+        self._upload_id: str | None = None
+        self._parts: list[asyncio.Task[str]] = []
+
+    async def write(self, data: bytes | memoryview) -> None:
+        view = memoryview(data)
+        while view:
+            size = self._cut.part_bytes(len(self._parts))
+            if self._buffer.length == size:  # only when more data follows: a file of one part needs one request
+                await self._send()
+                continue
+            taken = view[: size - self._buffer.length]
+            await self._buffer.write(taken)
+            view = view[len(taken) :]
+
+    async def _send(self) -> None:
+        """Begin to upload the full part; wait first if enough uploads are running."""
+        if len(self._parts) == self._parts_max:
+            size = sum(self._cut.part_bytes(index) for index in range(self._parts_max))
+            raise InvalidArgument(
+                f"{self._key} is too large to be written through: its length was not known when it began, and the "
+                f"limit for such files is {size} bytes. Write it as ASYNC_THROUGH, or as several files."
+            )
+        if self._upload_id is None:
+            self._upload_id = await self._objects.begin_upload(self._key)
+        at_once = 1 if self._buffer.length >= LARGE_PART_BYTES else PARTS_AT_ONCE
+        if len(self._parts) >= at_once:
+            await self._parts[-at_once]
+        data, self._buffer = self._buffer, UploadBuffer()
+        self._parts.append(asyncio.create_task(self._upload(len(self._parts) + 1, data)))
+
+    async def _upload(self, number: int, data: UploadBuffer) -> str:
+        try:
+            # botocore sends a file in pieces, each with its own timeout, but other data as a whole.
+            part = await self._objects.ask(
+                "upload_part",
+                self._key,
+                Key=self._key,
+                UploadId=self._upload_id,
+                PartNumber=number,
+                Body=data.rewound(),
+            )
+        finally:
+            data.discard()
+        return str(part["ETag"])
+
+    async def close(self, *, only_new: bool = False) -> str | None:
+        if self._upload_id is None:
+            async with self._buffer.loaded() as data:
+                return await self._objects.put(self._key, data, only_new=only_new)
+        if self._buffer.length:
+            await self._send()
+        tags = [await part for part in self._parts]
+        if only_new and await self._objects.head(self._key) is not None:
+            raise AlreadyExists(f"{self._key} exists in the under storage.")
+        content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags)
+        self._upload_id = None
+        return content_hash
+
+    async def abort(self) -> None:
+        self._buffer.discard()
+        if self._upload_id is None:
+            return
+        upload_id, self._upload_id = self._upload_id, None
+        # A part that arrives after the end would stay, and be billed.
+        await asyncio.wait(self._parts, timeout=ABORT_WAIT_S)
+        for part in self._parts:
+            part.cancel()
+        await asyncio.gather(*self._parts, return_exceptions=True)
+        await self._objects.abort_upload(self._key, upload_id)
+
+
+async def copy_object(
+    objects: S3Requests, limits: PartLimits, source: Stored, target: str, *, can_copy_parts: bool
+) -> None:
+    """Copy an object within its bucket, replacing one with the target's key. No data passes through this machine.
+
+    One request copies an object of up to 5 GiB. Larger ones are copied in parts, several at a time. So are those that
+    were uploaded here in parts, since they keep their content hash that way. Services have different limits for copies
+    in one request, and some cannot copy parts: if one of the two is refused, the other is tried.
+
+    Raises:   AlreadyExists: the object changed meanwhile.
+    """
+    length_bytes = source.length_bytes
+    if not can_copy_parts or not length_bytes:
+        return await _copy_whole(objects, limits, source, target)
+    preferred, fallback = _copy_whole, _copy_parts
+    if length_bytes > limits.copied_max_bytes or limits.is_uploaded_here(length_bytes, source.content_hash):
+        preferred, fallback = _copy_parts, _copy_whole
+    try:
+        await preferred(objects, limits, source, target)
+    except (NotOffered, InvalidArgument):
+        await fallback(objects, limits, source, target)
+
+
+def _condition(source: Stored) -> dict[str, str]:
+    return {"CopySourceIfMatch": f'"{source.content_hash}"'} if source.content_hash else {}
+
+
+async def _copy_whole(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
+    request = functools.partial(
+        objects.ask,
+        "copy_object",
+        source.key,
+        Key=target,
+        CopySource=objects.place_of(source.key),
+        **objects.encryption,
+    )
+    try:
+        await request(**_condition(source))
+    except NotOffered:
+        if source.content_hash is None:
+            raise
+        # Some services support no conditions.
+        found = await objects.head(source.key)
+        if found is None or found.content_hash != source.content_hash:
+            raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.") from None
+        await request()
+
+
+async def _copy_parts(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
+    about, first_bytes = await _about(objects, source)
+    cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
+    upload_id = await objects.begin_upload(target, **{name: about[name] for name in _KEPT if about.get(name)})
+
+    async def copy_part(number: int, begin: int, end: int) -> str:
+        part = await objects.ask(
+            "upload_part_copy",
+            source.key,
+            Key=target,
+            UploadId=upload_id,
+            PartNumber=number,
+            CopySource=objects.place_of(source.key),
+            CopySourceRange=f"bytes={begin}-{end - 1}",
+            **_condition(source),
+        )
+        if "ETag" not in part.get("CopyPartResult", {}):
+            # The service has treated the request as the upload of an empty part.
+            raise NotOffered(f"{source.key} was not copied: the service does not support copying parts.")
+        return str(part["CopyPartResult"]["ETag"])
+
+    async def copy_part_patiently(number: int, begin: int, end: int) -> str:
+        for pause_s in PART_PAUSES_S:
+            try:
+                return await copy_part(number, begin, end)
+            except NotOffered:
+                raise
+            except UfsError as error:
+                log.info("Part %d of %s is copied again in %g s: %s", number, source.key, pause_s, error)
+            await asyncio.sleep(pause_s)
+        return await copy_part(number, begin, end)
+
+    ranges = enumerate(cut.ranges(source.length_bytes), start=1)
+    parts = [functools.partial(copy_part_patiently, number, *ends) for number, ends in ranges]
+    try:
+        tags = await in_parallel(parts, COPIED_PARTS_AT_ONCE)
+        content_hash = await objects.complete_upload(target, upload_id, tags)
+    except BaseException:
+        await objects.abort_upload(target, upload_id)
+        raise
+    if content_hash != source.content_hash:
+        # The source may be deleted next, and only an equal hash proves that the copy is complete.
+        found = await objects.head(target)
+        if found is None or found.length_bytes != source.length_bytes:
+            there = "nothing" if found is None else f"{found.length_bytes} bytes"
+            raise UfsError(f"The copy {target} of {source.key} has {there} instead of {source.length_bytes} bytes.")
+
+
+async def _about(objects: S3Requests, source: Stored) -> tuple[dict[str, Any], int | None]:
+    """Return the attributes of an object, and the size of its first part if the service knows it."""
+    if "-" in (source.content_hash or ""):
+        try:
+            found = await objects.ask("head_object", source.key, Key=source.key, PartNumber=1)
+            return found, found["ContentLength"] if found.get("PartsCount") else None
+        except AlluxioError:
+            # Services without part numbers have different errors for this; if the object is the reason, the next
+            # request fails as well.
+            log.debug("The first part of %s is not known", source.key)
+    return await objects.ask("head_object", source.key, Key=source.key), None
