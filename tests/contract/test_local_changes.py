@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ufs import CreateOptions
-from pyalluxio.ufs.local import local
-from pyalluxio.ufs.local.local import WRITE_BEHIND_BYTES, LocalUfs
+from pyalluxio.ufs.local import names
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.writing import WRITE_BEHIND_BYTES
 
 
 class Written:
@@ -21,7 +22,7 @@ class Written:
 
     def __init__(self, root: Path) -> None:
         self.store = LocalUfs(str(root))
-        self.source, self.target = Path(local.temporary_name(f"{root}/f")), root / "folder" / "file"
+        self.source, self.target = Path(names.temporary_name(f"{root}/f")), root / "folder" / "file"
         self.target.parent.mkdir()
         self.source.write_bytes(b"data")
         self.source.chmod(0o640)

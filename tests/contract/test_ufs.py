@@ -40,7 +40,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ufs import CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.interface import UnsortedListing
-from pyalluxio.ufs.local import local
+from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -734,7 +734,7 @@ async def test_errors_name_any_file_in_utf_8() -> None:
         raise PermissionError(errno.EACCES, "Permission denied", os.fsdecode(b"/data/caf\xe9"))
 
     with pytest.raises(UfsAccessDenied, match="access to /data/caf\ufffd on") as caught:
-        await local.in_thread(denied)
+        await thread_pool.in_thread(denied)
     assert str(caught.value).encode()
 
 
@@ -805,14 +805,14 @@ async def test_a_listing_is_whole_although_the_folder_is_moved_meanwhile(
     root.mkdir()
     for name in "abc":
         (root / name).touch()
-    is_shown = local._is_shown
+    is_shown = listing._is_shown
 
     def moved_away(mode: int) -> bool:
         if root.exists():
             root.rename(tmp_path / "away")
         return is_shown(mode)
 
-    monkeypatch.setattr(local, "_is_shown", moved_away)
+    monkeypatch.setattr(listing, "_is_shown", moved_away)
     assert [status.name for status in await LocalUfs(str(root)).list(str(root)) or ()] == ["a", "b", "c"]
 
 

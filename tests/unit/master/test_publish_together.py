@@ -12,7 +12,7 @@ import pytest
 from pyalluxio.errors import NotLeader
 from pyalluxio.master.persist.publish_together import GROUP_FILES_MAX
 from pyalluxio.ufs import CreateOptions, UfsStatus
-from pyalluxio.ufs.local import local
+from pyalluxio.ufs.local import writing
 from tests.unit.master.master_harness import CACHE_THROUGH, Disk, Harness, settle
 from tests.waiting import until
 
@@ -90,13 +90,13 @@ async def test_a_file_that_is_renamed_before_the_lock_leaves_its_group(
 ) -> None:
     """Its rename is proposed when the group is formed, and committed when the group is planned."""
     await folder.write("/a/1", "/a/2", "/a/old")
-    locks, publish, locked = folder.cluster.master.file_system.locks, local._publish_written, []
+    locks, publish, locked = folder.cluster.master.file_system.locks, writing._publish_written, []
 
     def publish_written(source: str, target: str, options: CreateOptions) -> UfsStatus | None:
         locked.append(locks.blocks(target.removeprefix(str(folder.root))))
         return publish(source, target, options)
 
-    monkeypatch.setattr(local, "_publish_written", publish_written)
+    monkeypatch.setattr(writing, "_publish_written", publish_written)
     journal = folder.cluster.journal
     journal.is_held = True
     reporting = asyncio.create_task(folder.report())
@@ -115,11 +115,11 @@ async def test_the_next_leader_records_a_group_that_has_its_names(
     folder: Folder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await folder.write("/a/1", "/a/2")
-    journal, sync_name = folder.cluster.journal, local._sync_name
-    monkeypatch.setattr(local, "_sync_name", lambda path: setattr(journal, "is_held", True))
+    journal, sync_name = folder.cluster.journal, writing._sync_name
+    monkeypatch.setattr(writing, "_sync_name", lambda path: setattr(journal, "is_held", True))
     reporting = asyncio.create_task(folder.report())
     await until(lambda: journal.is_held and journal.pending)
-    monkeypatch.setattr(local, "_sync_name", sync_name)
+    monkeypatch.setattr(writing, "_sync_name", sync_name)
     journal.lose()
     with pytest.raises(NotLeader):
         await reporting

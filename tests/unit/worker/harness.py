@@ -12,7 +12,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist
 from pyalluxio.ufs.fingerprint import written_hash
-from pyalluxio.ufs.local.local import content_hash
+from pyalluxio.ufs.local.names import content_hash
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import handlers_of

@@ -28,7 +28,7 @@ from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument, 
 from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.master.state.mount_table import is_local, join_uri, split_uri
 from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsWriter
-from pyalluxio.ufs.local.local import local_path
+from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.registry import open as open_ufs
 
 log = logging.getLogger(__name__)

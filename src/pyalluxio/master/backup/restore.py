@@ -45,7 +45,7 @@ from pyalluxio.master.state.tx import (
     ReadTx,
     Store,
 )
-from pyalluxio.ufs.local.local import local_path
+from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.registry import open as open_ufs
 
 log = logging.getLogger(__name__)

@@ -33,9 +33,11 @@ from pyalluxio.ufs.interface import (
     UfsWriter,
 )
 from pyalluxio.ufs.local.known_folder import KnownFolder, is_unmounted, look_at, number_of
-from pyalluxio.ufs.local.local import LocalUfs, in_thread, local_path
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.nested_mounts import KnownMount, NestedMounts
 from pyalluxio.ufs.local.shared_folder import SAME_FOR_ALL
+from pyalluxio.ufs.local.thread_pool import in_thread
 
 log = logging.getLogger(__name__)
 

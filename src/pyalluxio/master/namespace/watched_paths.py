@@ -25,8 +25,10 @@ from pyalluxio.master.ops import sync_points
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Ufs
 from pyalluxio.ufs.local.folder_events import FolderEvents
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.ufs.local.local import LocalUfs, in_thread, local_path
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.shared_folder import OWN_DISKS
+from pyalluxio.ufs.local.thread_pool import in_thread
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)

@@ -34,7 +34,7 @@ from pyalluxio.ufs.interface import (
     UfsWriter,
     without_scheme,
 )
-from pyalluxio.ufs.local.local import content_hash, temporary_name
+from pyalluxio.ufs.local.names import content_hash, temporary_name
 from pyalluxio.ufs.sorted_names import SortedNames
 
 log = logging.getLogger(__name__)

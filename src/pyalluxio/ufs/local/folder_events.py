@@ -21,7 +21,7 @@ from msgspec import Struct, field
 from pyalluxio.errors import ResourceExhausted, UfsError
 from pyalluxio.path import is_temporary, parent
 from pyalluxio.ufs.blocking import to_the_end
-from pyalluxio.ufs.local.local import threads
+from pyalluxio.ufs.local.thread_pool import threads
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
 WATCHES_MAX = 100_000

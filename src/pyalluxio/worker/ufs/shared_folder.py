@@ -23,9 +23,12 @@ from msgspec import Struct
 from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist, Unavailable
 from pyalluxio.ufs.interface import DEFAULT_FILE, CreateOptions, UfsReader, UfsStatus, UfsWriter
 from pyalluxio.ufs.local.known_folder import FolderWatch
-from pyalluxio.ufs.local.local import LocalUfs, in_thread, local_path, write_file
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.local.nested_mounts import KnownMount, NestedMounts
 from pyalluxio.ufs.local.shared_folder import is_own_folder
+from pyalluxio.ufs.local.thread_pool import in_thread
+from pyalluxio.ufs.local.writing import write_file
 
 ASK_AGAIN_S = 60.0
 
