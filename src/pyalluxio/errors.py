@@ -244,6 +244,17 @@ class NotLeader(Unavailable):
     """This master does not lead, or lost the leadership before the change was safe."""
 
 
+class NoLeader(Unavailable):
+    """No address answered as the leader; the text says what each one answered.
+
+    `no_master_answered` is true when not even a standby did.
+    """
+
+    def __init__(self, text: str, no_master_answered: bool) -> None:
+        super().__init__(text)
+        self.no_master_answered = no_master_answered
+
+
 class ReconfigurationInProgress(FailedPrecondition):
     """Another change of the quorum's members is in progress, or not committed yet."""
 

@@ -146,15 +146,7 @@ class PathCalls:
 
     async def leader(self) -> str:
         """Return `host:port` of the leading master, looking for it if it is not known."""
-        retry = self._master.retry()
-        while True:
-            try:
-                return await self._master.finder.leader()
-            except AlluxioError as error:
-                delay_s = retry.delay_s(error)
-                if delay_s is None:
-                    raise
-                await asyncio.sleep(delay_s)
+        return await self._master.retry().run(self._master.finder.leader)
 
     @property
     def master_addresses(self) -> tuple[str, ...]:

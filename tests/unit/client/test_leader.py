@@ -8,8 +8,8 @@ import gc
 import pytest
 
 from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
-from pyalluxio.client.masters.leader import LeaderFinder, NoLeader
-from pyalluxio.errors import AlluxioError, NotFound, Unavailable
+from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.errors import AlluxioError, NoLeader, NotFound, Unavailable
 from tests.waiting import until
 
 MASTERS = ("m1:1", "m2:2", "m3:3")

@@ -11,8 +11,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.admin.quorum import SERVICE, QuorumAdministration, why_no_leader
-from pyalluxio.client.masters.leader import NoLeader
-from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, NotLeader
+from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NoLeader, NotFound, NotLeader
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress

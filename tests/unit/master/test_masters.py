@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.masters.leader import NoLeader
-from pyalluxio.errors import NotFound, ResourceExhausted, Unavailable
+from pyalluxio.errors import NoLeader, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.master.cluster import masters as masters_module
 from pyalluxio.master.cluster.masters import Masters, MetaMasterMasterService
 from pyalluxio.master.cluster.standby_report import Identity, StandbyReport

@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.admin.quorum import QuorumView
-from pyalluxio.client.masters.leader import NoLeader
-from pyalluxio.errors import AlluxioError, FailedPrecondition, Unavailable
+from pyalluxio.errors import AlluxioError, FailedPrecondition, NoLeader, Unavailable
 from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped
 from pyalluxio.wire.gen import journal_master_pb2 as pb

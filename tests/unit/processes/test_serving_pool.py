@@ -16,6 +16,7 @@ from pyalluxio.processes.local import proc
 from pyalluxio.processes.worker import serving_pool
 from pyalluxio.processes.worker.serving_pool import PROCESSES, ServingPool, process_count
 from pyalluxio.processes.worker.worker_port import Port, Settings, claimed
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.lending import Lender
@@ -58,7 +59,7 @@ async def test_a_process_that_keeps_failing_is_given_up(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Starting it again and again would take the processor time of the processes that work."""
-    monkeypatch.setattr(serving_pool, "RESTART_PAUSES_S", (0.0, 0.0))
+    monkeypatch.setattr(serving_pool, "RESTART", RetryPolicy.counted(3, 0, 0))
     monkeypatch.setattr(sys, "executable", "false")
     pool = pool_of_one()
     pool.start()
@@ -71,7 +72,7 @@ async def test_a_process_of_another_version_does_not_serve(
     monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """An upgrade replaces the program on disk before the worker is restarted; the link has no versions."""
-    monkeypatch.setattr(serving_pool, "RESTART_PAUSES_S", ())
+    monkeypatch.setattr(serving_pool, "RESTART", RetryPolicy.counted(1, 0, 0))
     monkeypatch.setattr(serving_pool, "__version__", "0.0.1")
     pool = pool_of_one()
     pool.start()
@@ -84,7 +85,7 @@ async def test_a_process_that_hangs_is_killed(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """It would keep its locks, and the kernel would keep giving it a share of the new connections."""
-    monkeypatch.setattr(serving_pool, "RESTART_PAUSES_S", ())
+    monkeypatch.setattr(serving_pool, "RESTART", RetryPolicy.counted(1, 0, 0))
     pool = pool_of_one()
     pool.start()
     try:

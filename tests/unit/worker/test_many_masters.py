@@ -17,9 +17,9 @@ from msgspec.structs import replace
 
 from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
 from pyalluxio.client.masters.leader import LeaderFinder
-from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.errors import NotLeader, Unavailable
 from pyalluxio.processes.worker.worker import _reported_masters, _same_master
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2

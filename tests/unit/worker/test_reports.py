@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvariantViolated, NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId, block_id, file_id
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs import CreateOptions, Ufs, UfsWriter, fingerprint
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path
@@ -500,7 +501,7 @@ async def test_an_unexpected_error_costs_one_file_an_attempt(tmp_path: Path, mon
             return await persist(order)
 
         monkeypatch.setattr(persister, "persist", persist_with_errors)
-        monkeypatch.setattr("pyalluxio.worker.masters.persist.RETRY_PAUSES_S", (0.0,) * TASKS_MAX)
+        monkeypatch.setattr("pyalluxio.worker.masters.persist.RETRY", RetryPolicy.counted(TASKS_MAX + 1, 0, 0))
         async with in_background(persister.run()):
             await until(lambda: master.persisted)
         assert not errors and unpublished(ufs).read_bytes() == b"data"

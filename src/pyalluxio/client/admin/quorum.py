@@ -12,15 +12,16 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from pyalluxio.client.masters.leader import NoLeader, is_unreachable
+from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.errors import (
     AlluxioError,
     DeadlineExceeded,
     FailedPrecondition,
+    NoLeader,
     NotFound,
-    Status,
     Unavailable,
 )
+from pyalluxio.retry import is_retryable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
@@ -205,7 +206,7 @@ class QuorumAdministration:
         except AlluxioError as error:
             # The old leader may restart its port on stepping down, or no longer serve this call: the new leader shows
             # the result as well.
-            if error.status in (Status.UNAVAILABLE, Status.UNIMPLEMENTED, Status.CANCELLED, Status.UNAUTHENTICATED):
+            if is_retryable(error):
                 return ""
             raise
 

@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client.masters.known_masters import MASTERS_MAX, ClusterInfo, KnownMasters, StandsBy
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, Status, TlsRefused, Unavailable
+from pyalluxio.errors import AlluxioError, NoLeader, Status, TlsRefused, Unavailable
+from pyalluxio.retry import JITTER
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -40,17 +41,6 @@ GRACE_S = 0.1
 
 # A master that was just started is to be found soon; gRPC would wait up to a second before it connects again.
 _PROBE_RECONNECT = (("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200))
-
-
-class NoLeader(Unavailable):
-    """No address answered as the leader; the text says what each one answered.
-
-    `no_master_answered` is true when not even a standby did.
-    """
-
-    def __init__(self, text: str, no_master_answered: bool) -> None:
-        super().__init__(text)
-        self.no_master_answered = no_master_answered
 
 
 class LeaderFinder:
@@ -79,7 +69,7 @@ class LeaderFinder:
         self._rest = rest
         self._concurrent = concurrent
         self._shuffle = shuffle
-        self._chance = chance or random.Random()
+        self._chance = chance or JITTER
         self.is_only_one = len(self.addresses) == 1  # as far as is known
         self._leader: str | None = self.addresses[0] if self.is_only_one else None
         self._round: asyncio.Future[str] | None = None

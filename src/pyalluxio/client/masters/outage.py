@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
+
+from pyalluxio.retry import now_s
 
 # An attempt that a master worked on for longer than this was served; a failure after that is another outage.
 SERVED_AFTER_S = 5.0
@@ -12,7 +13,7 @@ SERVED_AFTER_S = 5.0
 class Outage:
     """All calls of one client, as far as they look for a master. `clock` returns seconds and never runs backwards."""
 
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, clock: Callable[[], float] = now_s) -> None:
         self.clock = clock
         self._since_s: dict[Search, float] = {}
 
@@ -40,10 +41,10 @@ class Search:
 
     def looks(self) -> None:
         """Take note that no master serves the call now. Masters that refuse at once do not make it a new search."""
-        now_s = self._outage.clock()
-        was_served = self._found_at_s is not None and now_s - self._found_at_s > SERVED_AFTER_S
+        at_s = self._outage.clock()
+        was_served = self._found_at_s is not None and at_s - self._found_at_s > SERVED_AFTER_S
         if self._since_s is None or was_served:
-            self._since_s = now_s
+            self._since_s = at_s
         self._found_at_s = None
         self._outage.set(self, self._since_s)
 

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from pyalluxio.client import options
-from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.path import is_temporary
+from pyalluxio.retry import is_retryable
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -69,7 +69,7 @@ class Renewals:
                     continue  # it was deleted
                 except AlluxioError as error:
                     log.info("Cannot renew the unfinished file %s; trying again: %s", created.path, error)
-                    if error.status in RETRYABLE:
+                    if is_retryable(error):
                         pause_s = AGAIN_S
 
     async def _renew(self, created: FileInfo, defaults: Defaults, since_s: float) -> None:

@@ -9,8 +9,7 @@ from typing import Any, Protocol
 
 from msgspec import Struct
 
-from pyalluxio.client.masters.leader import NoLeader
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, NoLeader
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress

@@ -23,6 +23,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
+from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.serving.lending import Lender
@@ -33,8 +34,8 @@ log = logging.getLogger(__name__)
 
 PROCESSES = "alluxio.worker.serving.processes"
 PROCESSES_MAX = 64
-# Before each further attempt. A process that has run for `STEADY_S` gets all of them again.
-RESTART_PAUSES_S = (0.1, 1.0, 2.0, 5.0, 10.0)
+# A process that has run for `STEADY_S` gets all its attempts again.
+RESTART = RetryPolicy.counted(6, 125, 15_000, growth=4)
 STEADY_S = 600.0
 END_S = 2.0
 
@@ -103,7 +104,7 @@ class ServingPool:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _keep_one(self) -> None:
-        pauses_s = iter(RESTART_PAUSES_S)
+        retry = Retry(RESTART)
         while not self._stopping.is_set():
             began_s = time.monotonic()
             outcome = await self._run_one()
@@ -111,16 +112,16 @@ class ServingPool:
                 return
             self.ended_count += 1
             if time.monotonic() - began_s > STEADY_S:
-                pauses_s = iter(RESTART_PAUSES_S)
-            pause_s = next(pauses_s, None)
+                retry = Retry(RESTART)
+            pause_s = retry.delay_s()
             if pause_s is None:
                 log.error(
                     "%s. It is not replaced after %d attempts, so this worker uses one core less until it is restarted",
                     outcome,
-                    len(RESTART_PAUSES_S),
+                    retry.attempts - 1,
                 )
                 return
-            log.warning("%s. Another one starts in %g s", outcome, pause_s)
+            log.warning("%s. Another one starts in %.1f s", outcome, pause_s)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._stopping.wait(), pause_s)
 

@@ -25,10 +25,9 @@ from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.leader import LeaderFinder
-from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses, split, worker_host
-from pyalluxio.errors import AlluxioError, ConfigurationError, Status, TlsRefused, Unavailable
+from pyalluxio.errors import AlluxioError, ConfigurationError, Status, Unavailable
 from pyalluxio.obs.exposition import text_of
 from pyalluxio.processes import blocks_after_logout, process_service
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
@@ -38,6 +37,7 @@ from pyalluxio.processes.setup.memory_folder import refuse_foreign
 from pyalluxio.processes.worker import serving_pool, worker_port
 from pyalluxio.processes.worker.serving_pool import ServingPool
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
+from pyalluxio.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
 from pyalluxio.web import worker_app
 from pyalluxio.web.other_masters import OtherMasters
 from pyalluxio.web.process_numbers import OF_THIS_PROCESS
@@ -86,11 +86,10 @@ KEEP_TIMEOUT_S = 10.0
 ABANDONED_TIMEOUT_S = 10.0
 REPORT_TIMEOUT_S = 15.0
 PERSIST_TIMEOUT_S = 60.0
-FIRST_RETRY_S = 0.1
 # A starting cluster has its leader within seconds; after a longer outage the masters are called less often.
-RETRY_S_MAX = 0.5
+START_RETRY = RetryPolicy(100, 500)
 PATIENT_AFTER_S = 30.0
-PATIENT_RETRY_S = 5.0
+PATIENT_SLEEP_MAX_MS = 5_000
 # A master that is about to lead has its port open, but not its services yet; a new leader does not know our channel.
 RETRYABLE_AT_START = RETRYABLE | {Status.DEADLINE_EXCEEDED, Status.NOT_FOUND}
 
@@ -301,26 +300,22 @@ async def _with_cluster_defaults(pages: WorkerPages, link: MasterLink) -> Config
 
 async def _until_it_works(attempt: Any, what: str, pages: WorkerPages) -> None:
     """Repeat while no master answers, for at most `alluxio.worker.master.connect.retry.timeout`; the page says so."""
-    began_s = time.monotonic()
-    ends_at_s = began_s + pages.conf.duration_ms("alluxio.worker.master.connect.retry.timeout") / 1000
-    delay_s = FIRST_RETRY_S
-    is_logged = False
+    timeout_ms = pages.conf.duration_ms("alluxio.worker.master.connect.retry.timeout")
+    retry = Retry(START_RETRY._replace(duration_max_ms=timeout_ms))
     while True:
         try:
             await attempt()
             return
         except AlluxioError as error:
-            if error.status not in RETRYABLE_AT_START or isinstance(error, TlsRefused):
+            if not is_retryable(error, RETRYABLE_AT_START):
                 raise
-            if time.monotonic() + delay_s > ends_at_s:
-                raise Unavailable(f"This worker could not {what}: {error}") from error
             pages.waiting_for = f"It waits for a master to {what}: {error}"
-            if not is_logged:
+            if not retry.attempts:
                 log.warning("Waiting for a master to %s: %s", what, error)
-                is_logged = True
-        await asyncio.sleep(delay_s)
-        is_patient = time.monotonic() - began_s > PATIENT_AFTER_S
-        delay_s = min(2 * delay_s, PATIENT_RETRY_S if is_patient else RETRY_S_MAX)
+            if retry.elapsed_s() > PATIENT_AFTER_S:
+                retry.policy = retry.policy._replace(sleep_max_ms=PATIENT_SLEEP_MAX_MS)
+            if not await retry.wait():
+                raise Unavailable(f"This worker could not {what}: {error}") from error
 
 
 def _open_blocks(conf: Configuration) -> LocalBlocks:

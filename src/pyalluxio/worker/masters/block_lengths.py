@@ -20,9 +20,9 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
+from pyalluxio.retry import is_retryable
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS
@@ -151,7 +151,7 @@ def lengths_of(link: MasterLink) -> AskLength:
         try:
             reply = await link.call(method(BLOCK_CLIENTS, "GetBlockInfo"), pb.GetBlockInfoPRequest(blockId=block_id))
         except AlluxioError as error:
-            if error.status in RETRYABLE:
+            if is_retryable(error):
                 raise
             return None  # it sends commands to delete unknown blocks
         length = int(reply.blockInfo.length)
@@ -168,7 +168,7 @@ def many_lengths_of(link: MasterLink) -> AskLengths:
         try:
             reply = await link.call(method(BLOCK_CLIENTS, "GetBlockInfo"), request)
         except AlluxioError as error:
-            if error.status in RETRYABLE:
+            if is_retryable(error):
                 raise
             return ()  # an official master looks for block 0
         return list(reply.lengths)

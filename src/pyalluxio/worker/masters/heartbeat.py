@@ -25,6 +25,7 @@ from msgspec import Struct, field
 from pyalluxio import __version__
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.ids import BlockId
+from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2, problems_pb2
 from pyalluxio.worker import metrics as counters
@@ -37,7 +38,7 @@ from pyalluxio.worker.store import CommittedBlock
 
 log = logging.getLogger(__name__)
 
-LEASE_WAIT_S_MAX = 10.0
+LEASE_RETRY = RetryPolicy.endless(1_000, 10_000)
 # A master that does not take reports, such as an official standby, is contacted rarely; once it leads, reports resume.
 REFUSED_PAUSE_S = 30.0
 # A report that takes longer is not waited for by writers.
@@ -204,13 +205,12 @@ class MasterReporter:
         return await master.worker_id(self._address, self._settings.rpc_timeout_s, self._identity.worker_id)
 
     async def _wait_for_lease(self) -> None:
-        delay_s = 1.0
+        retry = Retry(LEASE_RETRY)
         while not await self._master.request_lease(
             self.worker_id, self._blocks.store.block_count, self._settings.rpc_timeout_s
         ):
-            log.info("%s has no free registration lease; next attempt in %g s", self.name, delay_s)
-            await asyncio.sleep(delay_s)
-            delay_s = min(2 * delay_s, LEASE_WAIT_S_MAX)
+            log.info("%s has no free registration lease; asking again", self.name)
+            await retry.wait()
 
     def _registration(self) -> Iterator[Any]:
         """Return the messages; each block id is in one of them."""

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import random
-import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -18,8 +16,8 @@ from typing import Any
 from msgspec import Struct
 
 from pyalluxio.client.masters.leader import LeaderFinder, is_unreachable
-from pyalluxio.client.masters.retry import RETRYABLE, Retry, RetryPolicy
 from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.retry import Retry, RetryPolicy, is_retryable
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.local.nested_mounts import mounts_of
 from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
@@ -113,7 +111,7 @@ class MasterLink(ReportCalls):
         try:
             return await self._channel_to(address).unary(rpc, request, timeout_s, authenticated=authenticated)
         except AlluxioError as error:
-            if error.status in RETRYABLE:
+            if is_retryable(error):
                 self._forget(address, error)
             raise
 
@@ -122,13 +120,13 @@ class MasterLink(ReportCalls):
         try:
             return await self._channel_to(address).stream(rpc, deadline_s)
         except AlluxioError as error:
-            if error.status in RETRYABLE:
+            if is_retryable(error):
                 self._forget(address, error)
             raise
 
     async def call(self, rpc: Method, request: Any, timeout_s: float = CALL_TIMEOUT_S) -> Any:
         """Return the leader's answer, through fail-overs, within the policy's time."""
-        retry = Retry(self._policy, time.monotonic, random.Random())
+        retry = Retry(self._policy)
         while True:
             try:
                 return await self.once(rpc, request, timeout_s)

@@ -14,7 +14,6 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, suppress
 from typing import Any
 
-from pyalluxio.client.masters.retry import RETRYABLE
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
@@ -25,6 +24,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.ids import BlockId
+from pyalluxio.retry import RetryPolicy, is_retryable
 from pyalluxio.ufs import CreateOptions, UfsWriter, fingerprint
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 TASKS_MAX = 4
 FILES_MAX = 1024  # further ones wait at the master
 # Together less than the time after which the master assigns the file again, perhaps to another worker.
-RETRY_PAUSES_S = (1.0, 2.0, 4.0, 8.0, 16.0)
+RETRY = RetryPolicy.counted(6, 1_000, 16_000)
 REFUSED_PAUSE_S = 30.0
 # A report costs the master two commits, however many files it has. So it waits this long for files that are queued.
 GATHER_S = 0.05
@@ -98,7 +98,7 @@ class Persister:
                 failing = False
             except AlluxioError as error:
                 # An official master has this call, but replies INTERNAL: its own job service persists files.
-                if error.status not in RETRYABLE:
+                if not is_retryable(error):
                     pause_s = REFUSED_PAUSE_S
                 if not failing:
                     log.warning("Cannot fetch the list of files to persist: %s", error)
@@ -156,14 +156,14 @@ class Persister:
     def _fail(self, order: PersistOrder, error: AlluxioError) -> None:
         file_id = order.file_id
         self._reasons[file_id] = str(error)
-        failures = self._failures.get(file_id, 0)
-        if isinstance(error, (BlockDoesNotExist, UfsRefused)) or failures >= len(RETRY_PAUSES_S):
+        failures = self._failures.get(file_id, 0) + 1
+        if isinstance(error, (BlockDoesNotExist, UfsRefused)) or failures >= RETRY.attempts_max:
             log.error("File %d was not persisted; the master chooses the worker that tries next: %s", file_id, error)
             self._leave(file_id)
             return
-        self._failures[file_id] = failures + 1
-        pause_s = RETRY_PAUSES_S[failures]
-        log.warning("File %d was not persisted, next attempt in %g s: %s", file_id, pause_s, error)
+        self._failures[file_id] = failures
+        pause_s = RETRY.pause_s(failures)
+        log.warning("File %d was not persisted, next attempt in %.1f s: %s", file_id, pause_s, error)
         asyncio.get_running_loop().call_later(pause_s, self._queue.put_nowait, order)
 
     def _leave(self, file_id: int) -> None:

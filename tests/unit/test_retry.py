@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 
 import pytest
 
-from pyalluxio.client.masters.leader import NoLeader
-from pyalluxio.client.masters.retry import Retry, RetryPolicy
-from pyalluxio.errors import BY_STATUS, AlluxioError, Status, Unavailable, from_status
+from pyalluxio.errors import BY_STATUS, AlluxioError, NoLeader, NotFound, Status, TlsRefused, Unavailable, from_status
+from pyalluxio.retry import RESTARTING, RETRYABLE, TRANSIENT, Retry, RetryPolicy, is_retryable
 
 
 class Clock:
@@ -107,3 +107,47 @@ def test_each_restart_may_forget_the_channel_once() -> None:
     retry = Retry(RetryPolicy(), Clock(), random.Random(1))
     for status in (Status.UNAUTHENTICATED, Status.UNAVAILABLE, Status.UNAUTHENTICATED):
         assert retry.delay_s(from_status(status, "text")) is not None
+
+
+def test_attempts_are_bounded_however_long_each_takes() -> None:
+    """An upload that fails after an hour still gets its second attempt, and not a thousand more."""
+    clock = Clock()
+    retry = Retry(RetryPolicy.counted(4, 1_000, 10_000, growth=4), clock, random.Random(1))
+    for longest_s in (1.0, 4.0, 10.0):
+        clock.now_s += 3600
+        assert longest_s / 2 <= (retry.delay_s() or 0) <= longest_s
+    assert retry.delay_s() is None
+
+
+@pytest.mark.parametrize("statuses", [RETRYABLE, RESTARTING, TRANSIENT], ids=["master", "worker", "work"])
+def test_a_refused_certificate_is_final_for_every_caller(statuses: frozenset[Status]) -> None:
+    """It has the status of a server that is down, but only a change of the configuration helps."""
+    assert is_retryable(Unavailable("down"), statuses)
+    assert not is_retryable(TlsRefused("wrong certificate"), statuses)
+
+
+async def test_a_call_is_repeated_until_it_succeeds_or_its_error_is_final() -> None:
+    """The caller gets the error that ended the attempts, and no attempt follows it."""
+    errors = [Unavailable("down"), NotFound("no such file"), Unavailable("down")]
+
+    async def call() -> str:
+        if errors:
+            raise errors.pop()
+        return "answer"
+
+    with pytest.raises(NotFound):
+        await Retry(RetryPolicy(0, 0)).run(call)
+    assert len(errors) == 1
+    assert await Retry(RetryPolicy(0, 0)).run(call) == "answer"
+
+
+async def test_the_deadline_follows_the_clock_of_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a simulated loop two minutes pass at once; by the real clock a call would be repeated for ever."""
+    clock = Clock()
+    with monkeypatch.context() as patch:
+        patch.setattr(asyncio.get_running_loop(), "time", clock)
+        attempts = 0
+        async for _ in Retry(RetryPolicy(0, 0, 120_000, attempts_max=100)):
+            attempts += 1
+            clock.now_s += 50
+    assert attempts == 3
