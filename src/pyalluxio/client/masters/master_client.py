@@ -11,16 +11,15 @@ import asyncio
 import itertools
 import logging
 import random
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
-from pyalluxio.client.masters.retry import Retry, RetryPolicy
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
+from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
@@ -100,7 +99,7 @@ class MasterClient:
         options: ChannelOptions,
         policy: RetryPolicy | None = None,
         *,
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = now_s,
         chance: random.Random | None = None,
         suspect_after_s: float = SUSPECT_AFTER_S,
         outage: Outage | None = None,
@@ -111,7 +110,7 @@ class MasterClient:
         self._options = options
         self._clock = clock
         self.outage = outage or Outage(clock)
-        self._chance = chance or random.Random()
+        self._chance = chance or JITTER
         self._lease: _Lease | None = None
         # Of earlier leaders: those with calls under way, and the tasks that close the idle ones.
         self._retired: set[_Lease] = set()
@@ -589,6 +588,6 @@ class _Yielded:
 
 
 def _final(error: AlluxioError, retry: Retry) -> AlluxioError:
-    seconds = retry.policy.duration_max_ms / 1000 - retry.remaining_s()
+    seconds = retry.elapsed_s()
     fix = ". Start a master there, or name another address" if is_unreachable(error) else ""
     return Unavailable(f"Failed after {retry.attempts} attempts in {seconds:.0f} s: {error}{fix}")
