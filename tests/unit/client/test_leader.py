@@ -7,8 +7,7 @@ import gc
 
 import pytest
 
-from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
-from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
 from pyalluxio.errors import AlluxioError, NoLeader, NotFound, Unavailable
 from tests.waiting import until
 

@@ -15,8 +15,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.masters.known_masters import ClusterInfo, StandsBy
-from pyalluxio.client.masters.leader import LeaderFinder
+from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
 from pyalluxio.errors import NotLeader, Unavailable
 from pyalluxio.processes.worker.worker import _reported_masters, _same_master
 from pyalluxio.retry import RetryPolicy

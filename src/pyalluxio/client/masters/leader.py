@@ -3,8 +3,11 @@
 The client asks each master for its service version, without authentication. The leader answers, a standby refuses at
 once, and a dead or hung master costs a short timeout. All are asked concurrently unless
 `alluxio.user.master.polling.concurrent` is false. A single configured address is assumed to lead, and checked only
-after it has refused a call: by then it may be one of several. Masters outside the list are asked when those in it name
-them (see `known_masters`).
+after it has refused a call: by then it may be one of several.
+
+The configured list may be older than the quorum. So the client follows a standby that names the leader, and if no
+master in the list answers, it asks those that the last leader named. A host that left this cluster may serve another
+one by now, so a master outside the list counts only if it reports the same cluster id as those in the list.
 
 A round ends soon after the first master has answered: a hung master must not delay the next round, since another one
 will become the leader. The request to the hung master stays open and counts in the next round.
@@ -14,21 +17,18 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
-from pyalluxio.client.masters.known_masters import MASTERS_MAX, ClusterInfo, KnownMasters, StandsBy
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.errors import AlluxioError, NoLeader, Status, TlsRefused, Unavailable
+from pyalluxio.errors import AlluxioError, NoLeader, NotLeader, Status, TlsRefused, Unavailable
 from pyalluxio.retry import JITTER
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
     from pyalluxio.wire.channel import Channel, ChannelOptions
 
-Probe = Callable[[str], Awaitable[ClusterInfo | None]]
-Rest = Callable[[], Awaitable[None]]
-
+MASTERS_MAX = 32  # far beyond any quorum; a bound on what an answer can make a client do
 ANSWER_CHARACTERS_MAX = 160
 
 # The services whose version masters are asked for: those of the file system's, and of official job masters.
@@ -41,6 +41,54 @@ GRACE_S = 0.1
 
 # A master that was just started is to be found soon; gRPC would wait up to a second before it connects again.
 _PROBE_RECONNECT = (("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200))
+
+
+class ClusterInfo(NamedTuple):
+    """What a master reports about its cluster; empty from official masters."""
+
+    cluster_id: str = ""
+    masters: tuple[str, ...] = ()
+
+
+class StandsBy(NotLeader):
+    """A standby's answer: `leader` is the leading master, as far as it knows."""
+
+    def __init__(self, leader: str, cluster: ClusterInfo) -> None:
+        super().__init__(f"This master is a standby; ask {leader}, which leads.")
+        self.leader = leader
+        self.cluster = cluster
+
+
+class KnownMasters:
+    """The masters of one cluster: those in the list, and those that they named."""
+
+    def __init__(self, listed: Sequence[str]) -> None:
+        # Without duplicates: answers are kept by address.
+        self.listed = tuple(dict.fromkeys(listed))
+        self._named: tuple[str, ...] = ()
+        self._cluster_id = ""
+
+    def hear(self, address: str, cluster: ClusterInfo | None) -> bool:
+        """Record a master's answer; return whether the master belongs to this cluster."""
+        is_listed = address in self.listed
+        if cluster is None or not cluster.cluster_id:
+            return is_listed
+        if is_listed:
+            self._cluster_id = cluster.cluster_id  # a cluster that was formatted has another one
+        elif cluster.cluster_id != self._cluster_id:
+            return False
+        self._named = cluster.masters[:MASTERS_MAX]
+        return True
+
+    def beyond(self, answers: Mapping[str, AlluxioError], *, no_master_answered: bool) -> list[str]:
+        """Return further masters to ask after these answers: those that are not in the list."""
+        leaders = [error.leader for error in answers.values() if isinstance(error, StandsBy)]
+        candidates = self._named if no_master_answered else leaders[:MASTERS_MAX]
+        return [each for each in dict.fromkeys(candidates) if each not in self.listed]
+
+
+Probe = Callable[[str], Awaitable[ClusterInfo | None]]
+Rest = Callable[[], Awaitable[None]]
 
 
 class LeaderFinder:
