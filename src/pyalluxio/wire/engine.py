@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
-from pyalluxio.errors import InvariantViolated
 from pyalluxio.wire import open_files
-from pyalluxio.wire.budget import POOL_BYTES, Budget
+from pyalluxio.wire.budget import POOL_BYTES
 from pyalluxio.wire.handlers import Handler
 from pyalluxio.wire.sasl import ANONYMOUS, ChannelRegistry, Identity
 from pyalluxio.wire.sasl_service import Authenticator, SharedLogins
@@ -19,9 +18,6 @@ from pyalluxio.wire.tls import Tls
 CONNECTIONS_MAX = 32_768
 # How long a new connection may take to begin speaking HTTP/2.
 HANDSHAKE_TIMEOUT_MS = 20_000
-
-# Is called when a handler has found an invariant broken.
-Fatal = Callable[[InvariantViolated], None] | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +69,8 @@ class Gate:
         self,
         authenticator: Authenticator,
         registry: ChannelRegistry,
-        budget: Budget | None = None,
         shared: SharedLogins | None = None,
     ) -> None:
-        self.budget = budget or Budget()
         self._shared = shared
         self.is_enabled = authenticator.is_enabled
         self.registry = registry
@@ -123,6 +117,11 @@ class Gate:
             self._streams -= 1
             if self._streams == 0:
                 self._is_idle.set()
+
+    @property
+    def has_streams(self) -> bool:
+        """Whether a request stream is open."""
+        return self._streams > 0
 
     async def until_idle(self) -> None:
         """Wait until no request stream is open."""

@@ -162,11 +162,3 @@ def serialize(response: Any) -> bytes:
     if type(response) is bytes:
         return response
     return response.SerializeToString()  # type: ignore[no-any-return]
-
-
-async def parsed(requests: AsyncIterator[bytes], handler: Handler) -> AsyncIterator[Any]:
-    """Yield the messages of a request stream."""
-    parse = handler.parse
-    async for payload in requests:
-        yield parse(payload)
-        del payload  # a stream that waits for its client holds no message

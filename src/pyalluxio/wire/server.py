@@ -2,8 +2,8 @@
 
 `asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio` is
 the only one with TLS; it limits each message, and the connections.
-Both call the same handlers and behave in the same way for callers; the tests of the wire run on both. Python clients
-make their unary calls on a second port, see `direct`.
+Both pass their calls to the same `Dispatcher`, and the tests of the wire run on both. Python clients make their unary
+calls on a second port, see `direct`.
 """
 
 from __future__ import annotations
@@ -11,14 +11,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
-from pyalluxio.errors import ConfigurationError, InvariantViolated
+from pyalluxio.errors import ConfigurationError
 from pyalluxio.wire import sasl_service
 from pyalluxio.wire.budget import Budget
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.direct.call_frames import Offer
 from pyalluxio.wire.direct.direct_port import DirectPort
+from pyalluxio.wire.dispatcher import Dispatcher, Fatal
 from pyalluxio.wire.engine import Engine, Gate, ServerOptions
 from pyalluxio.wire.handlers import Handler, handlers_of
 from pyalluxio.wire.sasl import ChannelRegistry
@@ -46,7 +47,7 @@ class Server:
         authenticator: Authenticator | None = None,
         engine: str = ASYNCIO,
         options: ServerOptions | None = None,
-        on_fatal: Callable[[InvariantViolated], None] | None = None,
+        on_fatal: Fatal = None,
         times: CallTimes | None = None,
         direct_port: int | None = None,
         shared_logins: SharedLogins | None = None,
@@ -67,7 +68,7 @@ class Server:
         self._options = options or ServerOptions()
         self.budget = Budget(self._options.pool_bytes, self._options.inbound_message_bytes_max)
         self._shared_logins = shared_logins
-        self._gate = Gate(self.authenticator, self.registry, self.budget, shared_logins)
+        self._gate = Gate(self.authenticator, self.registry, shared_logins)
         self._sasl: SaslService | None = None
         self._handlers = list(handlers)
         self._engine_name = engine
@@ -85,9 +86,8 @@ class Server:
             self._sasl = SaslService(self.authenticator, self.registry, self._shared_logins)
             self._handlers += handlers_of(sasl_service.SERVICE, self._sasl, authenticated=False)
         address = f"{self._host}:{self._requested_port}"
-        engine = build_engine(
-            self._engine_name, address, self._handlers, self._gate, self._options, self._on_fatal, self._times
-        )
+        dispatcher = Dispatcher(self._handlers, times=self._times, on_fatal=self._on_fatal, gate=self._gate)
+        engine = build_engine(self._engine_name, address, dispatcher, self._options, self.budget)
         try:
             self.port = await engine.start()
         except (RuntimeError, OSError) as error:
@@ -100,7 +100,7 @@ class Server:
             asyncio.create_task(self._end_stalled_calls(), name="stalled-calls"),
         ]
         if self._direct_port is not None and self._sasl is not None and self._options.tls is None:
-            await self._open_direct(self._direct_port)
+            await self._open_direct(dispatcher, self._direct_port)
 
     def announce(self, offer: Offer) -> None:
         """Offer a direct port to the clients that authenticate from now on; it may be that of another process."""
@@ -108,8 +108,8 @@ class Server:
         if self._sasl is not None:
             self._sasl.offer = offer
 
-    async def _open_direct(self, wanted_port: int) -> None:
-        direct = DirectPort(self._handlers, self.authenticator, self._options, self._on_fatal, self._times, self.budget)
+    async def _open_direct(self, dispatcher: Dispatcher, wanted_port: int) -> None:
+        direct = DirectPort(dispatcher, self.authenticator, self._options, self.budget)
         try:
             port = await direct.start(self._host, wanted_port)
         except (OSError, OverflowError) as error:
@@ -159,24 +159,16 @@ class Server:
                 self.registry.forget(channel_id)
 
 
-def build_engine(
-    name: str,
-    address: str,
-    handlers: Sequence[Handler],
-    gate: Gate,
-    options: ServerOptions,
-    on_fatal: Callable[[InvariantViolated], None] | None,
-    times: CallTimes,
-) -> Engine:
+def build_engine(name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> Engine:
     """Return the engine `name`; grpcio for TLS."""
     if options.tls is not None:
         name = GRPCIO
     if name in (ASYNCIO, NATIVE):
         from pyalluxio.wire.http2.engine import AsyncioEngine
 
-        return AsyncioEngine(address, handlers, gate, options, on_fatal, times)
+        return AsyncioEngine(address, dispatcher, options, budget)
     if name == GRPCIO:
         from pyalluxio.wire.grpcio_engine import GrpcioEngine
 
-        return GrpcioEngine(address, handlers, gate, options, on_fatal, times)
+        return GrpcioEngine(address, dispatcher, options)
     raise ConfigurationError(f"There is no RPC engine {name!r}; use {ASYNCIO!r} or {GRPCIO!r}.")

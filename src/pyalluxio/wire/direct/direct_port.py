@@ -13,41 +13,29 @@ from __future__ import annotations
 
 import asyncio
 import hmac
-import inspect
 import logging
 import secrets
-from collections.abc import Awaitable, Sequence
 from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from pyalluxio.errors import (
-    AlluxioError,
-    InvariantViolated,
-    RemoteProtocolError,
-    Status,
-    Unauthenticated,
-    Unavailable,
-    Unimplemented,
-)
-from pyalluxio.obs.request_id import current_request
+from pyalluxio.errors import AlluxioError, RemoteProtocolError, Status, Unauthenticated, Unavailable
 from pyalluxio.wire import open_files
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget, message_too_large
-from pyalluxio.wire.call_times import CallTimes, now_s
 from pyalluxio.wire.direct import call_frames
 from pyalluxio.wire.direct.call_frames import FrameReader, frame
 from pyalluxio.wire.direct.frame_socket import FrameSocket
-from pyalluxio.wire.engine import Fatal, ServerOptions
+from pyalluxio.wire.dispatcher import Dispatcher, not_served
+from pyalluxio.wire.engine import ServerOptions
 from pyalluxio.wire.free_port import must_choose_again
 from pyalluxio.wire.gen import sasl_pb2
-from pyalluxio.wire.handlers import Call, Handler, ended_by_server, serialize
+from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.http2.listening import listening_sockets, peer_name
 from pyalluxio.wire.listener import Listener, Slot
 from pyalluxio.wire.sasl import Identity
 from pyalluxio.wire.sasl_service import Authenticator
-from pyalluxio.wire.status import describe
 
 log = logging.getLogger(__name__)
 
@@ -63,30 +51,23 @@ _STOPPING = "The server is stopping."
 
 
 class DirectPort:
-    """Serves the unary handlers of a table."""
+    """Serves the unary handlers of a dispatcher."""
 
     def __init__(
-        self,
-        handlers: Sequence[Handler],
-        authenticator: Authenticator,
-        options: ServerOptions,
-        on_fatal: Fatal,
-        times: CallTimes,
-        budget: Budget | None = None,
+        self, dispatcher: Dispatcher, authenticator: Authenticator, options: ServerOptions, budget: Budget
     ) -> None:
-        self.budget = budget or Budget()
+        self.dispatcher = dispatcher
+        self.budget = budget
         self.handlers = {
-            handler.method.path: handler
-            for handler in handlers
+            path: handler
+            for path, handler in dispatcher.handlers.items()
             if not (handler.method.client_streaming or handler.method.server_streaming)
         }
         self.options = options
-        self.times = times
         self.secret = secrets.token_bytes(16)
         self.links: set[_Link] = set()
         self.is_stopping = False
         self._authenticator = authenticator
-        self._on_fatal = on_fatal
         self._listener: Listener | None = None
 
     async def start(self, host: str, port: int) -> int:
@@ -130,20 +111,13 @@ class DirectPort:
             raise Unauthenticated("This port was not offered by this process; authenticate on its RPC port first.")
         return self._authenticator.authenticate(message)
 
-    def failed(self, handler: Handler, error: Exception) -> tuple[Status, str]:
-        """Count a failed call, and return its status and text."""
-        status, text = describe(error, handler.method.path)
-        self.times.failed(handler.method.name, status)
-        if isinstance(error, InvariantViolated) and self._on_fatal is not None:
-            self._on_fatal(error)
-        return status, text
-
 
 class _Link(asyncio.Protocol):
     """One client's connection; it is also the `Caller` of its calls."""
 
     def __init__(self, port: DirectPort, slot: Slot) -> None:
         self.tasks: dict[int, asyncio.Task[None]] = {}
+        self._held_bytes: dict[int, int] = {}  # what the calls of `tasks` count in the budget
         self._port = port
         self._slot = slot
         self._loop = asyncio.get_running_loop()
@@ -243,58 +217,28 @@ class _Link(asyncio.Protocol):
     # --- calls -----------------------------------------------------------------------------------------------------
 
     def _begin(self, number: int, head: bytes, payload: bytes, identity: Identity, *, is_alone: bool) -> None:
-        port, began_s = self._port, now_s()
+        port, options, reply = self._port, self._port.options, partial(self._end, number, is_alone)
         path, headers = call_frames.parse_head(head)
         handler = port.handlers.get(path)
         if handler is None or port.is_stopping:
-            error = Unavailable(_STOPPING) if port.is_stopping else Unimplemented(f"{path[1:]} is not served here.")
-            self._reply(frame(number, error.status, str(error).encode()), more_may_follow=not is_alone)
+            error = Unavailable(_STOPPING) if port.is_stopping else not_served(path)
+            reply(error.status, str(error))
             return
-        port.times.direct_count += 1
-        call = Call(identity, None, headers, self)
-        current_request.set(call)
-        try:
-            self._check_limits(handler, payload)
-            response = handler.function(handler.parse(payload), call)
-            if type(response) is not bytes and inspect.isawaitable(response):
-                held = CALL_BYTES + len(head) + HEADER_BYTES * len(headers) + len(payload)
-                self.tasks[number] = self._loop.create_task(self._answer(number, handler, response, began_s, held))
-                self._hold_requests(held)
-                return
-            reply = frame(number, call_frames.OK, serialize(response))
-        except Exception as error:
-            reply = self._failure(number, handler, error)
-        self._reply(reply, more_may_follow=not is_alone)
-        port.times.of(handler.method.name).observe(now_s() - began_s)
-
-    def _check_limits(self, handler: Handler, payload: bytes) -> None:
-        options = self._port.options
+        dispatcher = port.dispatcher
+        dispatcher.times.direct_count += 1
         if len(payload) > options.inbound_message_bytes_max:
-            raise message_too_large(len(payload), options.inbound_message_bytes_max)
-        if len(self.tasks) >= options.concurrent_streams_max:
-            raise Unavailable(f"This connection has {len(self.tasks)} calls in progress, the maximum; try again.")
+            dispatcher.refuse(handler, message_too_large(len(payload), options.inbound_message_bytes_max), reply)
+        elif len(self.tasks) >= options.concurrent_streams_max:
+            text = f"This connection has {len(self.tasks)} calls in progress, the maximum; try again."
+            dispatcher.refuse(handler, Unavailable(text), reply)
+        elif (rest := dispatcher.answer(handler, Call(identity, None, headers, self), payload, reply)) is not None:
+            self.tasks[number] = self._loop.create_task(rest)
+            held_bytes = self._held_bytes[number] = CALL_BYTES + len(head) + HEADER_BYTES * len(headers) + len(payload)
+            self._hold_requests(held_bytes)
 
-    async def _answer(
-        self, number: int, handler: Handler, response: Awaitable[Any], began_s: float, held_bytes: int
-    ) -> None:
-        reply = b""
-        try:
-            reply = frame(number, call_frames.OK, serialize(await response))
-        except Exception as error:
-            reply = self._failure(number, handler, error)
-        except asyncio.CancelledError as cancelled:
-            reason = ended_by_server(cancelled)
-            if reason is None:
-                reply = frame(number, Status.CANCELLED, b"The call was cancelled.")
-            else:
-                reply = self._failure(number, handler, reason)
-            raise
-        finally:
-            del self.tasks[number]
-            self._hold_requests(-held_bytes)
-            self._reply(reply, more_may_follow=bool(self.tasks))
-            self._port.times.of(handler.method.name).observe(now_s() - began_s)
-
-    def _failure(self, number: int, handler: Handler, error: Exception) -> bytes:
-        status, text = self._port.failed(handler, error)
-        return frame(number, status, text.encode())
+    def _end(self, number: int, is_alone: bool, status: Status, text: str, response: bytes = b"") -> None:
+        """Send the reply to a call. is_alone  its request was the only frame of its read"""
+        if self.tasks.pop(number, None) is not None:
+            self._hold_requests(-self._held_bytes.pop(number))
+            is_alone = not self.tasks
+        self._reply(frame(number, status, response or text.encode()), more_may_follow=not is_alone)

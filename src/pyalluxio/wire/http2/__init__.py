@@ -1,7 +1,7 @@
 """gRPC served by the event loop itself, for streams of blocks.
 
 engine        listens, and connects sockets to `connection` and `calls`
-calls         runs the handler of one stream
+calls         carries the messages of one stream to and from the dispatcher
 connection    the server's side of HTTP/2: frames, streams and windows; pure
 messages      collects the messages of a request; pure
 headers       the headers of requests and replies; pure

@@ -10,16 +10,15 @@ import asyncio
 import fcntl
 import logging
 import termios
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any, cast
 
 from pyalluxio.errors import Status
-from pyalluxio.wire.budget import Account
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.engine import HANDSHAKE_TIMEOUT_MS, Fatal, Gate, ServerOptions
-from pyalluxio.wire.handlers import Handler
+from pyalluxio.wire.budget import Account, Budget
+from pyalluxio.wire.dispatcher import Dispatcher
+from pyalluxio.wire.engine import HANDSHAKE_TIMEOUT_MS, ServerOptions
 from pyalluxio.wire.http2.calls import ServedCall, Services
 from pyalluxio.wire.http2.connection import Connection
 from pyalluxio.wire.http2.frames import Violation
@@ -42,21 +41,12 @@ TIMER_MIN_S = 0.01
 
 
 class AsyncioEngine:
-    """Serves a table of handlers on the running event loop."""
+    """Serves the handlers of a dispatcher on the running event loop."""
 
-    def __init__(
-        self,
-        address: str,
-        handlers: Sequence[Handler],
-        gate: Gate,
-        options: ServerOptions,
-        on_fatal: Fatal,
-        times: CallTimes,
-    ) -> None:
+    def __init__(self, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> None:
         self.options = options
-        by_path = {handler.method.path: handler for handler in handlers}
-        open_paths = frozenset(path for path, handler in by_path.items() if not handler.authenticated)
-        self.services = Services(by_path, open_paths, gate, times, on_fatal)
+        open_paths = frozenset(path for path, handler in dispatcher.handlers.items() if not handler.authenticated)
+        self.services = Services(dispatcher, open_paths, budget)
         self.clients: set[_Client] = set()
         self.tasks: set[asyncio.Task[None]] = set()
         self.is_stopping = False
@@ -100,7 +90,7 @@ class _Client(asyncio.BufferedProtocol):
     def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot) -> None:
         options, services = engine.options, engine.services
         self.connection = Connection(
-            options.inbound_message_bytes_max, options.concurrent_streams_max, services.gate.budget, services.open_paths
+            options.inbound_message_bytes_max, options.concurrent_streams_max, services.budget, services.open_paths
         )
         self.turn = asyncio.Lock()
         self.has_room = asyncio.Event()
@@ -176,7 +166,7 @@ class _Client(asyncio.BufferedProtocol):
 
     def _hold_answers(self, answer_bytes: int) -> None:
         if self._answers is None:
-            self._answers = Account(self._engine.services.gate.budget)
+            self._answers = Account(self._engine.services.budget)
         unsent_bytes = self._transport.get_write_buffer_size()
         # Each write that waits has objects of its own.
         held_bytes = self._answers.small_bytes + (answer_bytes and answer_bytes + WRITE_BYTES)

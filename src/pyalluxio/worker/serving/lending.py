@@ -5,18 +5,15 @@ Locks, reservations and counters are the same as for a client of the main proces
 
 from __future__ import annotations
 
-import asyncio
-import inspect
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import aclosing
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any, NamedTuple
 
-from pyalluxio.errors import Cancelled, InvariantViolated
+from pyalluxio.errors import InvariantViolated, Status
 from pyalluxio.obs.request_id import current_request
+from pyalluxio.wire.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.handlers import Call, Handler, ended_by_server, parsed, serialize
+from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.sasl import ChannelRegistry
-from pyalluxio.wire.status import describe
 from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, failed
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.read_stream import LocalBlock, ReadStreams
@@ -41,37 +38,37 @@ class Lender:
     ) -> None:
         """registry  the channels of the main process's server"""
         self._logins = AllLogins(ChannelRegistry() if registry is None else registry)
-        self._handlers = {handler.method.path: handler for handler in handlers}
+        # Its times are not reported: the serving processes count their calls themselves.
+        self._dispatcher = Dispatcher(handlers, on_fatal=on_fatal)
         self._reads = reads
         self._writes = writes
-        self._on_fatal = on_fatal
 
     async def answer(self, upkeep: Callable[[Exchange], Awaitable[None]], exchange: Exchange, opening: bytes) -> None:
         """Carry out an exchange and end it, as an engine does with a call; `upkeep` is that of the asking process."""
         subject, call = messages.opened(opening)
-        current_request.set(None if subject == messages.UPKEEP else call)
-        try:
-            if subject in (messages.READ, messages.PART):
-                await self._read(exchange, may_lease=subject == messages.PART)
-            elif subject == messages.WRITE:
-                await self._write(exchange)
-            elif subject == messages.LOGIN:
-                await self._logins.keep(exchange, call)
-            elif subject == messages.WHO:
-                await self._logins.watch(exchange, call)
-            elif subject == messages.UPKEEP:
-                await upkeep(exchange)
-            else:
-                await _call(self._handlers[subject], exchange, call)
-        except asyncio.CancelledError as cancelled:
-            exchange.fail(*describe(ended_by_server(cancelled) or Cancelled("The call was cancelled."), subject))
-            raise
-        except Exception as error:
-            exchange.fail(*describe(error, subject))
-            if isinstance(error, InvariantViolated):
-                self._on_fatal(error)
+        stream = _Stream(exchange)
+        if (handler := self._dispatcher.handlers.get(subject)) is not None:
+            await self._dispatcher.serve(handler, call, stream)
         else:
-            exchange.end()
+            current_request.set(None if subject == messages.UPKEEP else call)
+            await self._dispatcher.run(subject, subject, self._carry_out(subject, call, exchange, upkeep), stream.end)
+
+    async def _carry_out(
+        self, subject: str, call: Call, exchange: Exchange, upkeep: Callable[[Exchange], Awaitable[None]]
+    ) -> None:
+        """Answer an exchange that is not the call of a handler."""
+        if subject in (messages.READ, messages.PART):
+            await self._read(exchange, may_lease=subject == messages.PART)
+        elif subject == messages.WRITE:
+            await self._write(exchange)
+        elif subject == messages.LOGIN:
+            await self._logins.keep(exchange, call)
+        elif subject == messages.WHO:
+            await self._logins.watch(exchange, call)
+        elif subject == messages.UPKEEP:
+            await upkeep(exchange)
+        else:
+            raise not_served(subject)
 
     async def _read(self, exchange: Exchange, *, may_lease: bool) -> None:
         request = pb.ReadRequest.FromString(await _next(exchange))
@@ -139,23 +136,26 @@ def _lend(exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int, 
         raise failed(error, path) from error
 
 
-async def _call(handler: Handler, exchange: Exchange, call: Call) -> None:
-    method = handler.method
-    requests = parsed(_payloads(exchange), handler) if method.client_streaming else handler.parse(await _next(exchange))
-    result = handler.function(requests, call)
-    if not method.client_streaming and not method.server_streaming:
-        exchange.post(serialize(await result if inspect.isawaitable(result) else result))
-        return
-    async with aclosing(result) as responses:
-        async for response in responses:
-            exchange.post(serialize(response))
-            await exchange.until_room()
+class _Stream(NamedTuple):
+    """An exchange as the dispatcher's `CallStream`."""
 
+    exchange: Exchange
 
-async def _payloads(exchange: Exchange) -> AsyncIterator[bytes]:
-    while (message := await exchange.receive()) is not None:
-        yield message.payload
-        del message  # an exchange that waits holds no message
+    async def receive(self) -> bytes | None:
+        message = await self.exchange.receive()
+        return None if message is None else message.payload
+
+    async def until_room(self) -> None:
+        await self.exchange.until_room()
+
+    async def send(self, response: bytes) -> None:
+        self.exchange.post(response)
+
+    def end(self, status: Status, text: str) -> None:
+        if status is Status.OK:
+            self.exchange.end()
+        else:
+            self.exchange.fail(status, text)
 
 
 async def _next(exchange: Exchange) -> bytes:
