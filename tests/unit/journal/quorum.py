@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 from tests.waiting import until
 
@@ -73,6 +76,7 @@ class LocalTransport:
         self._network = network
         self._id = id_
         self._receiver: Receiver | None = None
+        self._is_dead = False
         self.peers: tuple[Peer, ...] = ()
 
     def start(self, receiver: Receiver) -> None:
@@ -86,6 +90,8 @@ class LocalTransport:
     def send(self, messages: Sequence[Message]) -> None:
         assert self._receiver is not None
         for message in messages:
+            if self._is_dead:
+                return
             to = self._network.receivers.get(message.to)
             if to is None or (self._id, message.to) in self._network.cut:
                 self._receiver.unreachable(message.to)
@@ -101,6 +107,11 @@ class LocalTransport:
             others = list(self._network.receivers.values())
         for other in others:
             other.streams_closed(self._id)
+
+    def die(self) -> None:
+        """Send and receive nothing more, as when the kernel closes the sockets of a killed process."""
+        self._is_dead = True
+        self.stop(0)
 
 
 class Member:
@@ -119,13 +130,15 @@ class Member:
         self.failure: BaseException | None = None
         self.is_running = False
         self.node: JournalNode
+        self.transport: LocalTransport
 
     def start(self, *, may_join: bool = False, options: JournalOptions | None = None) -> Member:
+        self.transport = LocalTransport(self.quorum.network, self.id)
         self.node = JournalNode.open(
             self.folder,
             self_address=self.address,
             peers=self.addresses,
-            transport=LocalTransport(self.quorum.network, self.id),
+            transport=self.transport,
             options=options or self.quorum.options,
             may_join=may_join,
             rng=FirstIsQuick(self.number),
@@ -147,6 +160,12 @@ class Member:
         if self.is_running:
             self.is_running = False
             await self.node.stop()
+
+    async def kill(self) -> None:
+        """End in the middle of the work: the others get no further message, and the state in memory is lost."""
+        self.transport.die()
+        await self.stop()  # a thread cannot be killed, but this one can no longer affect the quorum
+        self.entries.clear()
 
     async def restart(self, **how: bool) -> Member:
         await self.stop()
@@ -186,6 +205,33 @@ class Member:
 
     def _failed(self, error: BaseException) -> None:
         self.failure = error
+
+
+class SyncedFiles:
+    """Remembers the content of each file at its last fsync, which is all that a power cut is sure to leave."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self._contents: dict[int, bytes] = {}  # by inode, since files are renamed after their fsync
+        self._has_power = True
+        for name in ("fsync", "fdatasync"):
+            monkeypatch.setattr(os, name, partial(self._sync, getattr(os, name)))
+
+    def _sync(self, real: Callable[[int], None], descriptor: int) -> None:
+        file = Path(f"/proc/self/fd/{descriptor}")
+        if self._has_power and file.is_file():
+            self._contents[file.stat().st_ino] = file.read_bytes()
+        real(descriptor)
+
+    async def cut_power(self, members: Sequence[Member]) -> None:
+        """Kill the members at the same instant, and take from their files what was not synced."""
+        for member in members:
+            member.transport.die()
+        self._has_power = False
+        for member in members:
+            await member.kill()
+            for file in filter(Path.is_file, member.folder.rglob("*")):
+                file.write_bytes(self._contents.get(file.stat().st_ino, b""))
+        self._has_power = True
 
 
 class Quorum:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import itertools
 import shutil
 import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.unit.journal.quorum import OPTIONS, Quorum, address_of
+from tests.unit.journal.quorum import OPTIONS, Member, Quorum, SyncedFiles, address_of
 from tests.waiting import until
 
 from pyalluxio import errors
@@ -53,32 +55,47 @@ async def test_a_new_quorum_comes_up_with_one_missing(tmp_path: Path) -> None:
         await (await quorum.leader(other_than=leader)).propose(b"with the late one")
 
 
-async def test_a_killed_leader_is_replaced_inside_the_promise_and_a_bit(tmp_path: Path) -> None:
-    """Fail-over is what the quorum is for: nothing acknowledged is lost, and it takes well under a second."""
+async def write_until_disaster(leader: Member, acknowledged: list[bytes]) -> None:
+    """Propose one entry after another, and note those that are acknowledged before the leader dies."""
+    with suppress(errors.Unavailable, errors.NotLeader):
+        for number in itertools.count():
+            await leader.propose(b"%d" % number)
+            acknowledged.append(b"%d" % number)
+
+
+async def test_a_killed_leader_is_replaced_without_an_election_timeout(tmp_path: Path) -> None:
+    """Fail-over is what the quorum is for: the closed connections start it, and nothing acknowledged is lost."""
     async with Quorum(tmp_path, options=SLOW_TO_ELECT).start() as quorum:
         leader = await quorum.leader()
-        await leader.propose(b"acknowledged")
-        await quorum.agree(b"acknowledged")
-        await leader.stop()
+        await until(lambda: not any(member.node.status().is_recovering for member in quorum.running), what="3 votes")
+        acknowledged: list[bytes] = []
+        writing = asyncio.create_task(write_until_disaster(leader, acknowledged))
+        await until(lambda: len(acknowledged) >= 20, what="some commits")
+        await leader.kill()
+        await writing
         next_leader = await quorum.leader(other_than=leader)
+        assert next_leader.data[: len(acknowledged)] == acknowledged
         await next_leader.propose(b"next")
         leader.start()
-        await quorum.agree(b"acknowledged", b"next")
+        await quorum.agree(b"next")
+        assert leader.data[: len(acknowledged)] == acknowledged
 
 
-async def test_a_quorum_restarts_with_everything(tmp_path: Path) -> None:
-    """A power cut of the whole rack."""
+async def test_a_quorum_restarts_with_everything(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A power cut of the whole rack, in the middle of writes, leaves only what was synced."""
+    disks = SyncedFiles(monkeypatch)
     async with Quorum(tmp_path).start() as quorum:
-        leader = await quorum.leader()
-        await leader.propose(b"a")
-        await quorum.agree(b"a")
-        for member in quorum.running:
-            await member.stop()
-        quorum.members[1].entries.clear()  # a store that was lost is rebuilt from the log
-        quorum.start()
-        leader = await quorum.leader()
-        await leader.propose(b"b")
-        await quorum.agree(b"a", b"b")
+        acknowledged: list[bytes] = []
+        writing = asyncio.create_task(write_until_disaster(await quorum.leader(), acknowledged))
+        await until(lambda: not any(member.node.status().is_recovering for member in quorum.running), what="3 votes")
+        await until(lambda: len(acknowledged) >= 20, what="some commits")
+        before_the_cut = list(acknowledged)
+        await disks.cut_power(quorum.running)
+        await writing
+        leader = await quorum.start().leader()
+        assert leader.data[: len(before_the_cut)] == before_the_cut
+        await leader.propose(b"after")
+        await quorum.agree(b"after")
 
 
 async def test_a_partitioned_leader_serves_nothing(tmp_path: Path) -> None:
