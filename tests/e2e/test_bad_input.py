@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import socket
 import stat
 from collections.abc import Iterator
@@ -176,10 +175,14 @@ def test_other_protocols(served: Cluster, fs: FileSystem, data: bytes) -> None:
             connection.sendall(data)
             connection.settimeout(TIMEOUT_S)
             # The server may have hung up before all of it arrived.
-            with contextlib.suppress(OSError):
+            try:
                 connection.shutdown(socket.SHUT_WR)
                 while connection.recv(4096):
                     continue
+            except TimeoutError:
+                pytest.fail(f"{address} has kept the connection open.")
+            except OSError:
+                continue
 
 
 def _challenge(**fields: Any) -> bytes:

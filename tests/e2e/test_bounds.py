@@ -137,6 +137,7 @@ async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_
                 stack.enter_context(socket.create_connection((HOST, ports_of(running.master)[0]), 10))
         await make_folders(channel, "during", 300)
         await channel.close()
+        assert running.master.is_running
 
 
 @asynccontextmanager

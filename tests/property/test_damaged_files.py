@@ -131,7 +131,7 @@ def test_batches_of_changes() -> None:
         with mutant as data, suppress(JournalCorrupt):
             for _, entry in codec.decode_batch(data):
                 if not isinstance(entry, e.PrimacyMarker):
-                    codec.encode(entry)
+                    assert codec.decode(codec.encode(entry))[1] == entry
 
 
 def test_files_beside_the_log(tmp_path: Path) -> None:
@@ -140,13 +140,15 @@ def test_files_beside_the_log(tmp_path: Path) -> None:
     for mutant in mutants([*votes, (OFFICIAL / "raft-meta").read_bytes()], usual=200, full=30_000):
         (tmp_path / meta_file.HARD_STATE_NAME).write_bytes(mutant.data)
         with mutant, suppress(JournalCorrupt):
-            record.encode(Entry(files.read_hard_state().term, Index(1), EntryKind.DATA))
+            term = files.read_hard_state().term
+            assert record.to_proto(Entry(term, Index(1), EntryKind.DATA)).term == term
     members = [record.to_proto(LOG[0]).SerializeToString(), (OFFICIAL / "raft-meta.conf").read_bytes()]
     for mutant in mutants(members, usual=200, full=30_000):
         (tmp_path / meta_file.CONFIGURATION_NAME).write_bytes(mutant.data)
         with mutant, suppress(JournalCorrupt):
             if (configuration := files.read_configuration()) is not None:
-                record.encode(Entry(Term(1), Index(1), EntryKind.CONFIGURATION, configuration=configuration))
+                entry = Entry(Term(1), Index(1), EntryKind.CONFIGURATION, configuration=configuration)
+                assert record.from_proto(record.to_proto(entry)).configuration == configuration
 
 
 def test_descriptions_of_snapshots(tmp_path: Path) -> None:
@@ -186,7 +188,8 @@ def test_backups_with_right_checksums() -> None:
     """What passes the check before a restore must not fail in the middle of it."""
     for mutant in mutants([CONTENT], usual=600, full=200_000):
         with mutant as data, suppress(DataLoss):
-            codec.encode_batch(restored(gzip.compress(data, 0)), 0)
+            entries = restored(gzip.compress(data, 0))
+            assert [entry for _, entry in codec.decode_batch(codec.encode_batch(entries, 0))] == entries
 
 
 # --- settings -------------------------------------------------------------------------------------------------------

@@ -116,7 +116,9 @@ def test_direct_links_meet_every_trouble() -> None:
 
 def test_a_change_that_is_first_applied_with_older_ones_may_be_read() -> None:
     """A full store and a power cut delay a rename here; the checker took a true answer for a violation."""
-    Simulation(702433249707).run()
+    sim = Simulation(702433249707)
+    sim.run()
+    assert sim.checker.seen[HEALED]
 
 
 def test_the_same_seed_gives_the_same_run() -> None:

@@ -6,6 +6,7 @@ import ast
 import gc
 import re
 import subprocess
+from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache
 from graphlib import TopologicalSorter
@@ -26,6 +27,10 @@ FORBIDDEN = {
     "a mark of unfinished work": re.compile(r"\b(?:TO" + r"DO|FIX" + r"ME|XX" + r"X)\b"),
 }
 NAMES_FORBIDDEN = re.compile(r"^(utils|helpers?|managers?|base|impl|misc|common)\.py$")
+CLAIMING_CALLS = re.compile(r"^pytest\.(raises|warns|fail)$|\.assert_\w+$")
+CLAIMING_METHODS = re.compile(r"_?(check|require|until|wait|agree)")
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def source_files() -> list[Path]:
@@ -109,17 +114,138 @@ def test_every_module_has_lazy_annotations() -> None:
     assert not without
 
 
+class Claims:
+    """Finds out whether a function of the tests asserts anything, itself or through its helpers.
+
+    A claim is an `assert`, a `raise AssertionError`, or a call in `CLAIMING_CALLS`. A helper function counts if it has
+    a claim, whether the test calls it or passes it on, and so does a parameter named `check`. A context manager
+    only sets up, so it counts only if it expects an exception from its block.
+    Source text does not show the class of a method, and `cluster.start()` may assert, too. So a method counts only if
+    its name is in `CLAIMING_METHODS` and a method of that name has a claim.
+    """
+
+    def __init__(self, modules: dict[str, ast.Module]) -> None:
+        self._functions: dict[tuple[str, str], list[Function]] = defaultdict(list)  # by module and name
+        self._methods: dict[str, list[tuple[str, Function]]] = defaultdict(list)  # by name, with their modules
+        self._imports: dict[tuple[str, str], tuple[str, str]] = {}  # where a module's name comes from
+        self.tests: list[tuple[str, Function]] = []
+        for module, tree in modules.items():
+            self._collect(module, tree)
+
+    def _collect(self, module: str, parent: ast.AST) -> None:
+        for node in ast.iter_child_nodes(parent):
+            if isinstance(node, ast.ImportFrom) and node.module:
+                for each in node.names:
+                    self._imports[module, each.asname or each.name] = (node.module, each.name)
+            elif isinstance(node, Function):
+                if node.name.startswith("test_") and not is_decorated(node, "fixture"):
+                    self.tests.append((module, node))
+                if isinstance(parent, ast.ClassDef):
+                    self._methods[node.name].append((module, node))
+                elif isinstance(parent, ast.Module):
+                    self._functions[module, node.name].append(node)
+            elif isinstance(node, ast.ClassDef):
+                self._collect(module, node)
+
+    def has_claim(self, module: str, function: Function, seen: set[Function]) -> bool:
+        seen.add(function)
+        nodes = [node for statement in function.body for node in ast.walk(statement)]
+        if is_decorated(function, "contextmanager"):
+            return any(isinstance(node, ast.With) and expects_exception(node) for node in nodes)
+        if any(map(is_claim, nodes)) or calls_its_check(function, nodes):
+            return True
+        return any(
+            helper not in seen and self.has_claim(home, helper, seen)
+            for node in nodes
+            for home, helper in self._helpers(module, node)
+        )
+
+    def _helpers(self, module: str, node: ast.AST) -> list[tuple[str, Function]]:
+        if isinstance(node, ast.Name):
+            home, name = self._imports.get((module, node.id), (module, node.id))
+        elif isinstance(node, ast.Attribute):
+            if CLAIMING_METHODS.match(node.attr) and node.attr in self._methods:
+                return self._methods[node.attr]
+            home, name = ".".join(self._imports.get((module, getattr(node.value, "id", "")), ())), node.attr
+        else:
+            return []
+        return [(home, function) for function in self._functions.get((home, name), [])]
+
+    def claimless_tests(self) -> list[str]:
+        return [f"{module}: {test.name}" for module, test in self.tests if not self.has_claim(module, test, set())]
+
+
+def is_claim(node: ast.AST) -> bool:
+    if isinstance(node, ast.Assert):
+        return not (isinstance(node.test, ast.Constant) and node.test.value)
+    if isinstance(node, ast.Raise) and node.exc:
+        return ast.unparse(node.exc).startswith("AssertionError")
+    return isinstance(node, ast.Call) and bool(CLAIMING_CALLS.search(ast.unparse(node.func)))
+
+
+def expects_exception(block: ast.With) -> bool:
+    has_yield = any(isinstance(node, ast.Yield) for node in ast.walk(block))
+    return has_yield and any(is_claim(item.context_expr) for item in block.items)
+
+
+def calls_its_check(function: Function, nodes: list[ast.AST]) -> bool:
+    has_parameter = any(parameter.arg == "check" for parameter in function.args.args)
+    return has_parameter and any(isinstance(node, ast.Call) and ast.unparse(node.func) == "check" for node in nodes)
+
+
+def is_decorated(function: Function, word: str) -> bool:
+    return any(word in ast.unparse(decorator).split("(")[0] for decorator in function.decorator_list)
+
+
 def test_every_test_has_a_claim() -> None:
-    """A test function without an assertion of any kind cannot fail for the reason it is there."""
-    claimless = []
-    for name, tree in trees([file for file in source_files() if file.name.startswith("test_")]):
-        for node in ast.walk(tree):
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("test_"):
-                # A helper of the test may hold the claim; then its name is called here.
-                claims = any(isinstance(part, ast.Assert | ast.Call) for part in ast.walk(node))
-                if not claims:
-                    claimless.append(f"{name}: {node.name}")
-    assert not claimless
+    """A test that only calls the program passes whatever the program does, unless it raises."""
+    files = [file for file in source_files() if ROOT / "tests" in file.parents]
+    claims = Claims({name.removesuffix(".py").replace("/", "."): tree for name, tree in trees(files)})
+    assert len(claims.tests) > 1000
+    assert claims.claimless_tests() == [], "Assert the result, or call a helper that does; see `Claims`."
+
+
+HELPERS = """
+def verify(value): assert value
+def prepare(): return 1
+def again(): again()
+@contextmanager
+def running(): assert started(); yield
+@contextmanager
+def fails():
+    with pytest.raises(OSError): yield
+class Cluster:
+    def start(self): assert self.is_up
+    def check(self): assert self.is_whole
+    def check_nothing(self): return
+"""
+
+
+@pytest.mark.parametrize(
+    ("body", "is_accepted"),
+    [
+        ("assert prepare()", True),
+        ("with pytest.raises(OSError): prepare()", True),
+        ("verify(prepare())", True),
+        ("checks.verify(1)", True),
+        ("in_new_process(verify)", True),
+        ("cluster.check()", True),
+        ("with checks.fails(): prepare()", True),
+        ("print(prepare())", False),
+        ("assert True", False),
+        ("again()", False),
+        ("with running(): prepare()", False),
+        ("cluster.start()", False),
+        ("cluster.check_nothing()", False),
+        ("program.verify(1)", False),
+    ],
+)
+def test_what_counts_as_a_claim(body: str, is_accepted: bool) -> None:
+    """A rule that accepted any call would hold for every test."""
+    imports = "from tests import checks\nfrom tests.checks import again, prepare, running, verify"
+    test = f"{imports}\ndef test_it():\n {body}"
+    claims = Claims({"tests.checks": ast.parse(HELPERS), "tests.test_it": ast.parse(test)})
+    assert claims.claimless_tests() == ([] if is_accepted else ["tests.test_it: test_it"])
 
 
 def test_tests_that_run_alone_have_files_of_their_own() -> None:
@@ -226,10 +352,13 @@ def test_pages_about_the_inside_name_the_files_that_there_are() -> None:
 
 def test_benchmarks_import_what_exists() -> None:
     """No test runs them, so one whose import was moved would fail only when a figure is needed."""
-    for _, tree in trees(sorted((ROOT / "bench").glob("*.py"))):
+    for name, tree in trees(sorted((ROOT / "bench").glob("*.py"))):
         for node in ast.walk(tree):
             if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(("pyalluxio", "tests")):
-                exec(ast.unparse(node), {})
+                try:
+                    exec(ast.unparse(node), {})
+                except ImportError as error:
+                    pytest.fail(f"{name}:{node.lineno}: {error}")
 
 
 def test_shell_scripts_can_be_run() -> None:
@@ -243,4 +372,6 @@ def test_no_modules_import_each_other() -> None:
     """Modules in a cycle can only be understood together, even if one import is late or only for types."""
     graph = grimp.build_graph("pyalluxio", cache_dir=None)
     modules = {name for name in graph.modules if not graph.find_children(name)}
-    TopologicalSorter({name: graph.find_modules_directly_imported_by(name) & modules for name in modules}).prepare()
+    imports = {name: graph.find_modules_directly_imported_by(name) & modules for name in modules}
+    # The sorter raises CycleError, which names the modules of a cycle.
+    assert len(list(TopologicalSorter(imports).static_order())) == len(modules) > 50

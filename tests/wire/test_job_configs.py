@@ -151,9 +151,10 @@ def test_damaged_arguments_are_refused_or_read(recorded: bytes, data: st.DataObj
     damaged = bytearray(recorded)
     damaged[data.draw(st.integers(0, len(recorded) - 1))] = data.draw(st.integers(0, 255))
     try:
-        job_configs.read(bytes(damaged))
+        config = job_configs.read(bytes(damaged))
     except NotReadable:
         return
+    assert job_configs.read(job_configs.write(config)) == config, "a master passes it on to its workers"
 
 
 def test_numbers_beyond_those_of_java_are_refused() -> None:

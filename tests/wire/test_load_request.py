@@ -83,9 +83,10 @@ def test_damaged_requests_are_refused_or_read(position: int, value: int, end: in
     data[position] = value
     for damaged in (bytes(data), RECORDED[:end], bytes(data[:end])):
         try:
-            load_request.read(damaged)
+            request = load_request.read(damaged)
         except NotReadable:
             continue
+        assert len(request.path) + request.options.ByteSize() < len(damaged)
 
 
 def test_a_long_array_is_refused_before_it_is_made() -> None:

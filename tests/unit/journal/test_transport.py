@@ -363,6 +363,7 @@ def test_stop_without_start() -> None:
     transport.stop(1)
     transport.stop(1)
     transport.send([heartbeat(peer_at(1).id, peer_at(2).id, 1)])
+    assert raft_threads() == []
 
 
 def test_random_bytes_at_the_port(member: NewMember) -> None:

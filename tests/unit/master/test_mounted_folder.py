@@ -203,6 +203,7 @@ async def test_files_that_moved_to_the_disk_below_for_good(host: Host) -> None:
     host.unmount()
     await write(host.open(is_checked=False), "g")
     await write(host.open(), "h")
+    assert {"g", "h"} <= {file.name for file in host.root.iterdir()}
 
 
 async def test_a_host_that_has_the_same_folder_elsewhere(host: Host) -> None:

@@ -95,7 +95,9 @@ def test_entries_that_do_not_fit_stop_the_process(namespace: Namespace, entry: C
 
 def test_access_time_of_a_deleted_inode_is_ignored(namespace: Namespace) -> None:
     """Access times are journaled late, when the file may be gone."""
+    inodes = keys(namespace, INODES)
     namespace.emit(e.UpdateInodeEntry(4711, last_access_time_ms=5))
+    assert keys(namespace, INODES) == inodes
 
 
 def test_times_only_move_forward_unless_reported(namespace: Namespace) -> None:

@@ -22,6 +22,7 @@ def conf(folder: Path, user_id: int, **properties: str) -> Configuration:
 def test_own_folder_is_taken_and_a_missing_one_is_made_later(tmp_path: Path) -> None:
     refuse_foreign(conf(tmp_path / "missing", os.geteuid()))
     refuse_foreign(conf(tmp_path, os.geteuid()))
+    assert not (tmp_path / "missing").exists()
 
 
 def test_somebody_elses_folder_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -46,5 +47,8 @@ def test_link_is_refused(tmp_path: Path) -> None:
         refuse_foreign(conf(link, os.geteuid()))
 
 
-def test_folder_that_was_chosen_is_the_choosers_business(tmp_path: Path) -> None:
+def test_folder_that_was_chosen_is_the_choosers_business(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("pyalluxio.processes.worker.memory_folder.ROOT_ID", -1)
     refuse_foreign(conf(tmp_path, os.geteuid() + 1, **{KEY: "/data/blocks"}))
+    with pytest.raises(ConfigurationError, match="another user"):  # only the choice makes the difference
+        refuse_foreign(conf(tmp_path, os.geteuid() + 1))
