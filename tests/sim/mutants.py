@@ -349,7 +349,7 @@ def operation_id_not_stored() -> Iterator[None]:
 def link_keeps_torn_frame() -> Iterator[None]:
     """The beginning of a frame from a broken connection is completed with the bytes of the next one."""
     opened = Links.opened
-    unread: dict[tuple[Links, str, bool], bytearray] = {}
+    unread: dict[tuple[Links, str, bool], Any] = {}
 
     def with_old_bytes(self: Links, peer: Any, now_s: float, *, is_outgoing: bool) -> Link:
         link = opened(self, peer, now_s, is_outgoing=is_outgoing)

@@ -11,8 +11,6 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from pyalluxio.client.masters.leader import is_unreachable
 from pyalluxio.errors import (
@@ -21,7 +19,6 @@ from pyalluxio.errors import (
     Internal,
     NotFound,
     NotLeader,
-    RemoteProtocolError,
     ResourceExhausted,
     Status,
     Unavailable,
@@ -31,9 +28,10 @@ from pyalluxio.obs.request_id import Named, current_request
 from pyalluxio.wire.call_times import CallTimes
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.direct import call_frames, direct_link, direct_port
-from pyalluxio.wire.direct.call_frames import FrameReader, frame
+from pyalluxio.wire.direct.call_frames import FRAMING, frame
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.link_frames import FrameReader
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.sasl import Impersonation, build_plain
 from pyalluxio.wire.sasl_service import Authenticator
@@ -357,7 +355,7 @@ async def test_nothing_is_served_before_a_valid_greeting(
     assert server.offer is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
     writer.write(first(server.offer.secret) + frame(1, call_frames.CALL, b"", GET_STATUS.path.encode()))
-    replies = FrameReader(1000).feed(await asyncio.wait_for(reader.read(), 30))
+    replies = FrameReader(FRAMING, 1000).feed(await asyncio.wait_for(reader.read(), 30))
     writer.close()
     assert ([reply[:2] for reply in replies], times.called) == ([(0, status)], {})
 
@@ -370,23 +368,3 @@ async def test_a_silent_connection_is_closed(start_server: Callable[..., Any], m
     reader, writer = await asyncio.open_connection("127.0.0.1", server.offer.port)
     assert await asyncio.wait_for(reader.read(), 30) == b""
     writer.close()
-
-
-# --- frames -----------------------------------------------------------------------------------------------------------
-
-FRAMES = st.tuples(st.integers(0, call_frames.NUMBER_MAX), st.integers(0, 255), st.binary(), st.binary())
-
-
-@given(st.lists(FRAMES), st.lists(st.integers(0, 40)))
-def test_frames_survive_any_cuts(frames: list[call_frames.Frame], lengths: list[int]) -> None:
-    data = b"".join(frame(number, code, body, head) for number, code, head, body in frames)
-    reader, found = FrameReader(1 << 20), []
-    for length in [*lengths, len(data)]:
-        found += reader.feed(data[:length])
-        data = data[length:]
-    assert found == frames
-
-
-def test_a_long_frame_is_refused_before_it_has_arrived() -> None:
-    with pytest.raises(RemoteProtocolError, match="11 bytes is larger than 10"):
-        FrameReader(10).feed(frame(1, call_frames.CALL, bytes(11))[:-11])

@@ -34,16 +34,17 @@ from pyalluxio.wire.gen import block_worker_pb2, sasl_pb2
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.http2 import frames, headers
 from pyalluxio.wire.http2.connection import Connection
+from pyalluxio.wire.link_frames import FrameReader
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.sasl import build_plain
 from pyalluxio.wire.server import Server
-from pyalluxio.worker.serving import frames as link_frames
 from tests.mutation import mutants
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request
 from tests.wire.http2_client import Client, framed
 from tests.wire.test_budget import held
 from tests.wire.test_direct_calls import greeting
+from tests.wire.test_link_frames import FRAMINGS
 
 MB = 1 << 20
 GET_STATUS = method(FILE_SERVICE, "GetStatus")
@@ -167,27 +168,20 @@ async def test_a_damaged_reply_on_a_direct_link_ends_calls_with_errors_of_the_cl
             assert all(future.exception() is None or hasattr(future.exception(), "status") for future in futures)
 
 
-def test_direct_frames_do_not_depend_on_the_cuts() -> None:
-    sample = call_frames.frame(1, call_frames.CALL, b"body" * 9, b"/a/B\nname\nvalue") * 3
-    for mutant in mutants([sample], usual=500, full=100_000):
+@pytest.mark.parametrize("link", FRAMINGS)
+def test_frames_do_not_depend_on_the_cuts(link: str) -> None:
+    framing = FRAMINGS[link]
+    sample = (
+        framing.frame(1, call_frames.CALL, b"body" * 9, b"/a/B\nname\nvalue" if link == "direct calls" else b"") * 3
+    )
+    for mutant in mutants([sample], usual=350, full=100_000):
         with mutant as data, suppress(RemoteProtocolError):
-            reader = call_frames.FrameReader(1000)
+            reader = FrameReader(framing, 1000)
             cut = [frame for piece in pieces(data) for frame in reader.feed(piece)]
-            assert cut == call_frames.FrameReader(1000).feed(data)
-            assert data.startswith(b"".join(call_frames.frame(*each[:2], each[3], each[2]) for each in cut))
+            assert cut == FrameReader(framing, 1000).feed(data)
+            assert data.startswith(b"".join(framing.frame(*each[:2], each[3], each[2]) for each in cut))
             for _, _, head, _ in cut:
                 call_frames.parse_head(head)
-
-
-def test_frames_of_the_serving_link_do_not_depend_on_the_cuts() -> None:
-    sample = b"".join(link_frames.header(kind, kind, kind * 3) + bytes(kind * 3) for kind in range(8))
-    for mutant in mutants([sample], usual=500, full=100_000):
-        with mutant as data:
-            reader = link_frames.Frames()
-            cut = [frame for piece in pieces(data) for frame in reader.feed(piece)]
-            assert cut == link_frames.Frames().feed(data)
-            again = (link_frames.header(number, kind, len(payload)) + payload for number, kind, payload in cut)
-            assert data.startswith(b"".join(again))
 
 
 def test_the_fast_readers_of_chunks_agree_with_protobuf() -> None:

@@ -11,23 +11,23 @@ import asyncio
 import contextlib
 import logging
 import pickle
-import struct
 import sys
 from collections.abc import AsyncGenerator
 from itertools import count
 from typing import Any
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, Internal, Status, Unavailable, from_status
+from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.obs import log as log_settings
 from pyalluxio.wire.gen import copy_pb2 as pb
+from pyalluxio.wire.link_frames import Framing
 
 log = logging.getLogger(__name__)
 
 IDLE_S = 60.0
 END_S = 5.0
 MESSAGE_BYTES_MAX = 64 << 20
-_LENGTH = struct.Struct("<I")
+_FRAMING = Framing("<I")
 
 
 class _Child:
@@ -136,18 +136,16 @@ async def _end(process: asyncio.subprocess.Process) -> None:
 
 def _write(pipe: Any, message: Any) -> None:
     data = message if isinstance(message, bytes) else message.SerializeToString()
-    pipe.write(_LENGTH.pack(len(data)) + data)
+    pipe.write(_FRAMING.frame(0, 0, data))
 
 
 async def _read(pipe: asyncio.StreamReader) -> bytes | None:
     """Return the next message; None at the end."""
     try:
-        (length,) = _LENGTH.unpack(await pipe.readexactly(_LENGTH.size))
-        if length > MESSAGE_BYTES_MAX:
-            raise Internal(f"A message of {length} bytes came through a pipe; the limit is {MESSAGE_BYTES_MAX}.")
-        return await pipe.readexactly(length)
+        *_, data = await _FRAMING.read(pipe.readexactly, MESSAGE_BYTES_MAX)
     except (asyncio.IncompleteReadError, ConnectionError):
         return None
+    return data
 
 
 # --- the process ---------------------------------------------------------------------------------------------------

@@ -10,13 +10,10 @@ import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from functools import partial
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from pyalluxio.errors import Status, Unavailable
 from pyalluxio.obs.request_id import HEADER, Named, current_id, current_request
@@ -26,11 +23,10 @@ from pyalluxio.wire.methods import method
 from pyalluxio.wire.sasl import Identity
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.stream_calls import SERVICE
-from pyalluxio.worker.serving import frames, upkeep
+from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.borrowing import Borrower
-from pyalluxio.worker.serving.frames import Frame, Frames
 from pyalluxio.worker.serving.lending import Lender
-from pyalluxio.worker.serving.link import WINDOW_BYTES, Answer, Exchange, Link
+from pyalluxio.worker.serving.link import DATA_WITH_FILE, FRAMING, WINDOW_BYTES, Answer, Exchange, Link
 from pyalluxio.worker.serving.upkeep import Keeper, Reporter
 from tests.unit.worker.harness import no_upkeep
 from tests.waiting import until
@@ -52,16 +48,6 @@ def linked(answer: Answer) -> Iterator[Link]:
 
 def lender_of(*handlers: Handler) -> Lender:
     return Lender(handlers, NO_STREAMS, NO_STREAMS, pytest.fail)  # type: ignore[arg-type]
-
-
-@given(st.lists(st.binary(max_size=40), max_size=5), st.lists(st.integers(0, 300)))
-def test_frames_survive_any_cuts(payloads: list[bytes], cuts: list[int]) -> None:
-    """A socket that is full cuts its stream anywhere, also within a header."""
-    sent = [Frame(number, frames.DATA, payload) for number, payload in enumerate(payloads)]
-    stream = b"".join(frames.header(number, kind, len(payload)) + payload for number, kind, payload in sent)
-    reader, places = Frames(), [0, *sorted(cuts), len(stream) + 300]
-    pieces = [stream[begin:end] for begin, end in pairwise(places)]
-    assert [frame for piece in pieces for frame in reader.feed(piece)] == sent
 
 
 async def test_calls_are_refused_while_the_main_process_reads_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -112,13 +98,13 @@ async def test_a_descriptor_without_room_shifts_no_other(tmp_path: Path) -> None
     link, limits = Link(ours), resource.getrlimit(resource.RLIMIT_NOFILE)
     first, second = link.begin(b""), link.begin(b"")
     with theirs, (tmp_path / "file").open("wb") as file:
-        socket.send_fds(theirs, [frames.header(1, frames.DATA_WITH_FILE, 0)], [theirs.fileno()])
+        socket.send_fds(theirs, [FRAMING.frame(1, DATA_WITH_FILE)], [theirs.fileno()])
         resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
         try:
             link._read()
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-        socket.send_fds(theirs, [frames.header(2, frames.DATA_WITH_FILE, 0)], [file.fileno()])
+        socket.send_fds(theirs, [FRAMING.frame(2, DATA_WITH_FILE)], [file.fileno()])
         assert await first.receive() == (b"", -1)
         message = await second.receive()
         assert message is not None and message.descriptor is not None

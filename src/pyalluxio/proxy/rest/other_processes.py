@@ -21,11 +21,13 @@ from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.proxy.exchange import SILENT_S
 from pyalluxio.proxy.rest import streams
 from pyalluxio.proxy.rest.streams import Streams
+from pyalluxio.wire.link_frames import Framing
 
 CALL, DATA, END, FAILED = range(4)
 # The owner may wait for a new leader, or for a slow under storage.
 ANSWER_WITHIN_S = 1800.0
-_HEAD = struct.Struct("!BI")
+_FRAMING = Framing("<IBB")
+_FRAME_BYTES_MAX = 2**32 - 1  # any length: the other side is a process of this proxy
 _CREDENTIALS = struct.Struct("iII")  # pid, uid, gid
 _BROKEN = (OSError, EOFError)
 
@@ -50,14 +52,13 @@ class _Link:
 
     async def send(self, kind: int, content: Any) -> None:
         data = content if kind == DATA else json.dumps(content).encode()
-        self._writer.writelines((_HEAD.pack(kind, len(data)), data))
+        self._writer.writelines((_FRAMING.prefix(len(data), code=kind), data))
         async with asyncio.timeout(self._timeout_s):
             await self._writer.drain()
 
     async def receive(self) -> tuple[int, Any]:
         async with asyncio.timeout(self._timeout_s):
-            kind, length = _HEAD.unpack(await self._reader.readexactly(_HEAD.size))
-            data = await self._reader.readexactly(length)
+            _, kind, _, data = await _FRAMING.read(self._reader.readexactly, _FRAME_BYTES_MAX)
         return kind, data if kind == DATA else json.loads(data)
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:

@@ -21,8 +21,9 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, ResourceExhausted, Status, Unavailable, from_status
 from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.direct.call_frames import FrameReader, Offer, frame
+from pyalluxio.wire.direct.call_frames import FRAMING, Offer, frame
 from pyalluxio.wire.direct.frame_socket import FrameSocket
+from pyalluxio.wire.link_frames import FrameReader
 from pyalluxio.wire.methods import Method
 
 log = logging.getLogger(__name__)
@@ -139,7 +140,7 @@ class Connection(asyncio.Protocol):
         self._address = address
         self._limits = limits
         self._loop = asyncio.get_running_loop()
-        self._reader = FrameReader(2**31 - 1)  # a reply that is too large must only fail its own call
+        self._reader = FrameReader(FRAMING, 2**31 - 1)  # a reply that is too large must only fail its own call
         self._waiting: dict[int, asyncio.Future[bytes]] = {}
         self._number = 0
         self._is_full = False

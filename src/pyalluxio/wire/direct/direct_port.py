@@ -25,7 +25,7 @@ from pyalluxio.errors import AlluxioError, RemoteProtocolError, Status, Unauthen
 from pyalluxio.wire import open_files
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget, message_too_large
 from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.direct.call_frames import FrameReader, frame
+from pyalluxio.wire.direct.call_frames import FRAMING, frame
 from pyalluxio.wire.direct.frame_socket import FrameSocket
 from pyalluxio.wire.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.engine import ServerOptions
@@ -33,6 +33,7 @@ from pyalluxio.wire.free_port import must_choose_again
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.http2.listening import listening_sockets, peer_name
+from pyalluxio.wire.link_frames import FrameReader
 from pyalluxio.wire.listener import Listener, Slot
 from pyalluxio.wire.sasl import Identity
 from pyalluxio.wire.sasl_service import Authenticator
@@ -121,7 +122,7 @@ class _Link(asyncio.Protocol):
         self._port = port
         self._slot = slot
         self._loop = asyncio.get_running_loop()
-        self._reader = FrameReader(GREETING_BYTES_MAX)
+        self._reader = FrameReader(FRAMING, GREETING_BYTES_MAX)
         self._identity: Identity | None = None
         self._is_full = self._is_paused = False
 

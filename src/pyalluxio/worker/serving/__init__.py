@@ -8,6 +8,5 @@
 | `logins` | both | a channel that has logged in to one process is known to all |
 | `upkeep` | both | settings, log lines, times of calls, signs of life |
 | `messages` | both | what the two sides say |
-| `link` | both | the socket between them: exchanges, flow control, descriptors |
-| `frames` | both | the bytes on that socket; pure |
+| `link` | both | the socket between them: frames, exchanges, flow control, descriptors |
 """

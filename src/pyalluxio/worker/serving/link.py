@@ -20,8 +20,17 @@ from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
-from pyalluxio.worker.serving import frames
-from pyalluxio.worker.serving.frames import Frame, Frames
+from pyalluxio.wire.link_frames import Frame, FrameReader, Framing
+
+# The length of the payload, the number of the exchange, and one of the following kinds.
+FRAMING = Framing("<IQB")
+OPEN = 1  # begins an exchange
+DATA = 2  # one message
+DATA_WITH_FILE = 3  # one message, and a descriptor that arrives no later than its first byte
+TAKEN = 4  # so many bytes of messages were processed; the sender may send more
+END = 5  # no more messages in this direction
+FAILED = 6  # like END, with an error
+CANCEL = 7  # the side that began the exchange has lost interest
 
 # A sender waits while the receiver has this much to process. A chunk is larger, so one of them is under way at a time.
 WINDOW_BYTES = 256 << 10
@@ -33,6 +42,7 @@ UNSENT_BYTES_MAX = 64 << 20
 # What a message counts in addition to its length, which also bounds the number of empty ones.
 _MESSAGE_BYTES = 256
 _RECEIVED_BYTES = (64 << 10, 256 << 10)  # at a time: usually, and within a long payload
+_PAYLOAD_BYTES_MAX = 2**32 - 1  # any length: the port has limited the messages of clients
 _PIECES_MAX = 64  # of one system call
 _NO_FILE = -1
 _ONE_FILE = socket.CMSG_LEN(array.array("i").itemsize)
@@ -73,9 +83,9 @@ class Exchange:
     def post(self, payload: bytes, descriptor: int | None = None) -> None:
         """Queue a message, whatever the window says; the caller keeps its descriptor."""
         if descriptor is None:
-            self._link.queue(self._number, frames.DATA, payload)
+            self._link.queue(self._number, DATA, payload)
         else:
-            self._link.queue(self._number, frames.DATA_WITH_FILE, payload, os.dup(descriptor))
+            self._link.queue(self._number, DATA_WITH_FILE, payload, os.dup(descriptor))
         self._unconfirmed_bytes += len(payload) + _MESSAGE_BYTES
 
     async def pass_on(self, request: bytes) -> None:
@@ -96,7 +106,7 @@ class Exchange:
     async def until_ready(self) -> None:
         """Wait for the next message, the end, or `wake`. The messages received so far count as processed."""
         if self._taken_bytes >= WINDOW_BYTES // 2:
-            self._link.queue(self._number, frames.TAKEN, marshal.dumps(self._taken_bytes))
+            self._link.queue(self._number, TAKEN, marshal.dumps(self._taken_bytes))
             self._taken_bytes = 0
         if not self.is_ready:
             self._has_news.clear()
@@ -120,10 +130,10 @@ class Exchange:
 
     def end(self) -> None:
         """Send the end of this side's messages."""
-        self._link.queue(self._number, frames.END)
+        self._link.queue(self._number, END)
 
     def fail(self, status: Status, text: str) -> None:
-        self._link.queue(self._number, frames.FAILED, marshal.dumps((int(status), text)))
+        self._link.queue(self._number, FAILED, marshal.dumps((int(status), text)))
 
     def close(self, *, cancels: bool = True) -> None:
         """Forget the exchange, and send what is queued.
@@ -131,7 +141,7 @@ class Exchange:
         cancels  the task that answers it, if that still runs; otherwise a last message must have ended it
         """
         if self._link.forget(self._number) and cancels and not self.is_ended:
-            self._link.queue(self._number, frames.CANCEL)
+            self._link.queue(self._number, CANCEL)
         while self._inbox:
             _close(self._inbox.popleft().descriptor)
         self._link.flush()
@@ -168,7 +178,7 @@ class Link:
         self._numbers = itertools.count(1)
         self._exchanges: dict[int, Exchange] = {}
         self._tasks: dict[int, asyncio.Task[None]] = {}
-        self._frames = Frames()
+        self._frames = FrameReader(FRAMING, _PAYLOAD_BYTES_MAX)
         self._descriptors: deque[int] = deque()  # received ahead of their frames
         self._outbox: deque[tuple[bytes | memoryview, int]] = deque()
         self._unsent_bytes = 0
@@ -186,7 +196,7 @@ class Link:
             )
         number = next(self._numbers)
         exchange = self._exchanges[number] = Exchange(self, number)
-        self.queue(number, frames.OPEN, opening)
+        self.queue(number, OPEN, opening)
         if self.closed.is_set():
             exchange.got_end(_closed_error())
         return exchange
@@ -231,7 +241,7 @@ class Link:
         if self.closed.is_set():
             _close(descriptor)
             return
-        header = frames.header(number, kind, len(payload))
+        header = FRAMING.prefix(len(payload), number, kind)
         self._unsent_bytes += len(header) + len(payload)
         if self._unsent_bytes >= BUSY_BYTES:
             self.has_room.clear()
@@ -305,20 +315,20 @@ class Link:
             self._take(frame)
 
     def _take(self, frame: Frame) -> None:
-        number, kind, payload = frame
-        descriptor = self._descriptors.popleft() if kind == frames.DATA_WITH_FILE else None
+        number, kind, _, payload = frame
+        descriptor = self._descriptors.popleft() if kind == DATA_WITH_FILE else None
         exchange = self._exchanges.get(number)
-        if kind == frames.OPEN:
+        if kind == OPEN:
             self._begin_answer(number, payload)
         elif exchange is None:  # closed on this side meanwhile
             _close(descriptor)
-        elif kind in (frames.DATA, frames.DATA_WITH_FILE):
+        elif kind in (DATA, DATA_WITH_FILE):
             exchange.got(Message(payload, descriptor))
-        elif kind == frames.TAKEN:
+        elif kind == TAKEN:
             exchange.got_room(marshal.loads(payload))
-        elif kind == frames.END:
+        elif kind == END:
             exchange.got_end(None)
-        elif kind == frames.FAILED:
+        elif kind == FAILED:
             status, text = marshal.loads(payload)
             exchange.got_end(from_status(Status(status), text))
         elif number in self._tasks:

@@ -23,10 +23,10 @@ from typing import Any, Final
 import grpc
 from msgspec import DecodeError, msgpack
 
-from pyalluxio.errors import AlluxioError, PermissionDenied, RemoteProtocolError, Unavailable
+from pyalluxio.errors import AlluxioError, PermissionDenied, Unavailable
 from pyalluxio.journal.transport.admission import LEAVING_S, Admission
 from pyalluxio.journal.transport.direct.append_codec import VERSION
-from pyalluxio.journal.transport.direct.links import LENGTH_BYTES, frame
+from pyalluxio.journal.transport.direct.links import FRAMING, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
 from pyalluxio.wire.free_port import must_choose_again
@@ -196,7 +196,4 @@ def _read_frame(connection: socket.socket) -> bytes:
             data += more
         return data
 
-    length = int.from_bytes(read(LENGTH_BYTES), "big")
-    if length > GREETING_BYTES_MAX:
-        raise RemoteProtocolError(f"A greeting of {length} bytes is longer than {GREETING_BYTES_MAX}.")
-    return read(length)
+    return read(FRAMING.parse_prefix(read(FRAMING.prefix_bytes), 0, GREETING_BYTES_MAX)[0])

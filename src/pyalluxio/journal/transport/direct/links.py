@@ -23,8 +23,10 @@ from pyalluxio.errors import RemoteProtocolError
 from pyalluxio.ids import Term
 from pyalluxio.journal.transport.direct import append_codec
 from pyalluxio.raft.messages import AppendReply, AppendRequest, Message, PeerId
+from pyalluxio.wire.link_frames import FrameReader, Framing
 
-LENGTH_BYTES: Final = 4
+FRAMING: Final = Framing(">I")
+LIMIT_PROPERTY: Final = "alluxio.master.embedded.journal.transport.max.inbound.message.size"
 SIGN_OF_LIFE_S: Final = 0.2
 SILENCE_S: Final = 0.8
 PAUSE_MIN_S: Final = 0.1
@@ -38,7 +40,7 @@ INCOMING_MAX: Final = 32
 
 def frame(content: bytes) -> bytes:
     """Return content as a frame."""
-    return len(content).to_bytes(LENGTH_BYTES, "big") + content
+    return FRAMING.frame(0, 0, content)
 
 
 class Link(Struct, eq=False):
@@ -54,8 +56,8 @@ class Link(Struct, eq=False):
     opened_at_s: float
     heard_at_s: float
     sent_at_s: float
+    unread: FrameReader
     unsent: bytearray = field(default_factory=bytearray)
-    unread: bytearray = field(default_factory=bytearray)
     unanswered: dict[int, Term] = field(default_factory=dict)
     why_closed: str = ""
 
@@ -129,30 +131,15 @@ class Links:
         if link.why_closed:
             return messages
         link.heard_at_s = now_s
-        link.unread += data
         try:
-            while link.unread and (content := self._next_frame(link.unread)) is not None:
+            for _, _, _, content in link.unread.feed(bytes(data)):
                 if content:
                     messages.append(self._decode(link, content))
         except RemoteProtocolError as error:
             self.close(link, str(error), now_s)
         return messages
 
-    def _next_frame(self, unread: bytearray) -> bytearray | None:
-        length = int.from_bytes(unread[:LENGTH_BYTES], "big")
-        if length > self._frame_bytes_max:
-            raise RemoteProtocolError(
-                f"a message of {length} bytes is larger than the {self._frame_bytes_max} of "
-                "alluxio.master.embedded.journal.transport.max.inbound.message.size"
-            )
-        end = LENGTH_BYTES + length
-        if len(unread) < end:
-            return None
-        content = unread[LENGTH_BYTES:end]
-        del unread[:end]
-        return content
-
-    def _decode(self, link: Link, content: bytearray) -> Message:
+    def _decode(self, link: Link, content: bytes) -> Message:
         if link.is_outgoing:
             reply = append_codec.decode_reply(content, link.peer, self._own_id)
             if reply.term >= link.unanswered.get(reply.call_id, math.inf):
@@ -200,7 +187,8 @@ class Links:
         links = self.outgoing if is_outgoing else self.incoming
         if earlier := links.get(peer):
             self.close(earlier, "a new connection replaces it", now_s)
-        link = links[peer] = Link(peer, is_outgoing, now_s, now_s, now_s)
+        unread = FrameReader(FRAMING, self._frame_bytes_max, LIMIT_PROPERTY)
+        link = links[peer] = Link(peer, is_outgoing, now_s, now_s, now_s, unread)
         if not is_outgoing:
             if len(links) > INCOMING_MAX:
                 self.close(link, f"{INCOMING_MAX} peers are connected already", now_s)
