@@ -16,7 +16,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import fscommon_pb2
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
 
 PARALLEL = 8  # in each level of the tree
 FAILURES_MAX = 100
@@ -52,7 +52,7 @@ class _Level:
 class ConsistencyWalk:
     """Compares trees with their under storages; counts what it has checked."""
 
-    def __init__(self, fs: AsyncFileSystem) -> None:
+    def __init__(self, fs: PathCalls) -> None:
         self.directories = 0
         self.at = ""
         self.failures: list[AlluxioError] = []  # of directories that could not be checked

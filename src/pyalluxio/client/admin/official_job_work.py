@@ -19,14 +19,14 @@ from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo, FileInfo
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
 
 COPY_BYTES = 4 << 20
 REMOVE_TIMEOUT_S = 10.0
 MOVE_TIMEOUT_S = 180.0
 
 
-async def carry_out(files: AsyncFileSystem, config: JobConfig, ordered_ms: int) -> None:
+async def carry_out(files: PathCalls, config: JobConfig, ordered_ms: int) -> None:
     """Carry out a job; return when it is done.
 
     ordered_ms  when the official master sent it
@@ -49,7 +49,7 @@ async def carry_out(files: AsyncFileSystem, config: JobConfig, ordered_ms: int) 
             )
 
 
-async def _persist(files: AsyncFileSystem, config: PersistConfig, ordered_ms: int) -> None:
+async def _persist(files: PathCalls, config: PersistConfig, ordered_ms: int) -> None:
     """Write a file to the path in the under storage that the master chose.
 
     The master then renames it; in an object storage, this is the path of the file itself. The job names the file by
@@ -91,7 +91,7 @@ async def _persist(files: AsyncFileSystem, config: PersistConfig, ordered_ms: in
         await reader.close()
 
 
-async def _set_copies(files: AsyncFileSystem, config: SetReplicaConfig) -> None:
+async def _set_copies(files: PathCalls, config: SetReplicaConfig) -> None:
     """Copy or remove a block until the wanted number of workers has it, or all workers.
 
     Data that are only in the cache must not be lost: which copies remain depends only on the file and the workers, so
@@ -118,7 +118,7 @@ async def _set_copies(files: AsyncFileSystem, config: SetReplicaConfig) -> None:
         await context.channel(address).unary(method(WORKER, "RemoveBlock"), request, REMOVE_TIMEOUT_S)
 
 
-async def _move(files: AsyncFileSystem, config: MoveConfig) -> None:
+async def _move(files: PathCalls, config: MoveConfig) -> None:
     """Move a worker's copy to another medium."""
     _, block = await _located(files, config.path, config.block_id)
     for place in block.locations:
@@ -129,7 +129,7 @@ async def _move(files: AsyncFileSystem, config: MoveConfig) -> None:
     raise BlockDoesNotExist(f"Worker {config.host} has no copy of block {config.block_id} of {config.path}.")
 
 
-async def _located(files: AsyncFileSystem, path: str | None, block_id: int) -> tuple[FileInfo, BlockInfo]:
+async def _located(files: PathCalls, path: str | None, block_id: int) -> tuple[FileInfo, BlockInfo]:
     if not path:
         raise FailedPrecondition(f"The job for block {block_id} names no file.")
     file = await files.get_status(path)
