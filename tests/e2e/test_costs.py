@@ -18,7 +18,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.client.read.block_reader import RemoteBlockReader
-from pyalluxio.client.read.file_reader import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
+from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK, Connection
@@ -179,7 +179,7 @@ def test_random_reads_of_many_local_blocks_need_no_calls(
     data = random.Random(2).randbytes(size * count)
     fs.write_bytes("/wide", data, block_size_bytes=size)
     monkeypatch.setattr("pyalluxio.client.read.block_folders.OPEN_BYTES_MAX", size)  # as with blocks of the usual size
-    monkeypatch.delattr("pyalluxio.client.read.file_reader.AsyncFileReader._failed_at")
+    monkeypatch.delattr("pyalluxio.client.read.failover.BlockRead._recover")
     offsets = [size * number for number in range(count)]
     with fs.open_file("/wide") as file, ThreadPoolExecutor(8) as threads:
         assert all(file.pread(offset, 10) == data[offset : offset + 10] for offset in offsets)
@@ -249,7 +249,7 @@ def test_reading_into_arrays(fs: FileSystem) -> None:
 def test_short_reads_cross_blocks_without_a_retry(fs: FileSystem, monkeypatch: pytest.MonkeyPatch) -> None:
     """The end of each block counted as a failure of its worker, which cost a pause."""
     fs.write_bytes("/streamed", bytes(3000), block_size_bytes=1000, write_type="THROUGH")
-    monkeypatch.delattr("pyalluxio.client.read.file_reader.AsyncFileReader._failed_at")
+    monkeypatch.delattr("pyalluxio.client.read.failover.BlockRead._recover")
     with fs.open_file("/streamed") as file:
         assert [file.read(500) for _ in range(6)] == [bytes(500)] * 6
 

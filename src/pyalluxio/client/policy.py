@@ -8,6 +8,7 @@ Rule 3: a block is read from a copy if a live worker has one, nearest first; oth
 Rule 4: a file that waits to be persisted has its blocks on workers, but for those that found no room there: they lie in
         the under storage, each by itself. So a few workers are asked for a block that no live worker has, and then the
         one that had it is waited for.
+Rule 5: a source that fails is followed by the next one at once. A read pauses only when every source has failed.
 
 Source: Alluxio 2.9 LocalFirstPolicy, AlluxioBlockStore.getInStream.
 """
@@ -16,12 +17,12 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
 from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
-from pyalluxio.errors import BlockHasNoCopy, Unavailable
+from pyalluxio.errors import BlockHasNoCopy, Status, Unavailable
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,11 +143,12 @@ def worker_for_block(
 
 
 class SourceKind(Enum):
-    """How a block is read: a copy on this host, a copy elsewhere, or through a worker from the under storage."""
+    """How a block is read."""
 
-    LOCAL = "local"
-    REMOTE = "remote"
-    UFS = "ufs"
+    FILE = "file"  # this process opens the file of a replica on this host
+    LOCAL = "local"  # a worker on this host sends its replica
+    REMOTE = "remote"  # a worker on another host sends its replica
+    UFS = "ufs"  # a worker fetches the block from the under storage
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,8 +180,11 @@ def source_for_block(
     locality: Locality,
     policy: Policy,
     failed: Collection[WorkerAddress] = (),
+    may_open_files: Callable[[WorkerAddress], bool] | None = None,
 ) -> Source:
     """Return where to read a block of a file from.
+
+    may_open_files  returns whether the files of a worker on this host may be opened; None: those of no worker
 
     Raises:   BlockHasNoCopy: neither a worker nor the under storage has it.  Unavailable: no worker could fetch it.
     """
@@ -204,4 +209,34 @@ def source_for_block(
             "it, and the file was never persisted. Restart a worker that has it, or write the file again."
         )
     chosen = min(healthy, key=locality.distance)
-    return Source(chosen, SourceKind.LOCAL if locality.is_local(chosen) else SourceKind.REMOTE)
+    if not locality.is_local(chosen):
+        return Source(chosen, SourceKind.REMOTE)
+    return Source(
+        chosen, SourceKind.FILE if may_open_files is not None and may_open_files(chosen) else SourceKind.LOCAL
+    )
+
+
+class NextStep(Enum):
+    """What a read does after an error."""
+
+    NEXT_SOURCE = "next source"
+    PAUSE = "pause"  # and then try every source again, if the retry policy allows it
+    GIVE_UP = "give up"
+
+
+# Errors that every other source would return, too.
+_FINAL = frozenset({Status.PERMISSION_DENIED, Status.INVALID_ARGUMENT, Status.UNIMPLEMENTED})
+
+
+def after_failure(status: Status, *, was_last_resort: bool, has_other_replica: bool) -> NextStep:
+    """Return what follows the failure of a source.
+
+    A block that ends early (OUT_OF_RANGE) is a damaged replica, or a file that has changed in the under storage.
+    Another replica helps in both cases, but neither waiting nor reading the storage through another worker does.
+
+    was_last_resort    no source could be chosen, or only one that had failed before
+    has_other_replica  another place stores the block, and has not failed
+    """
+    if status in _FINAL or (status is Status.OUT_OF_RANGE and not has_other_replica):
+        return NextStep.GIVE_UP
+    return NextStep.PAUSE if was_last_resort else NextStep.NEXT_SOURCE

@@ -12,14 +12,16 @@ from pyalluxio.client.policy import (
     LocalFirst,
     Locality,
     MostAvailable,
+    NextStep,
     RoundRobin,
     Source,
     SourceKind,
+    after_failure,
     policy_named,
     source_for_block,
     worker_for_block,
 )
-from pyalluxio.errors import BlockHasNoCopy, Unavailable
+from pyalluxio.errors import BlockHasNoCopy, Status, Unavailable
 
 MB = 1 << 20
 HERE = Locality(frozenset({"here", "127.0.0.1"}), (("rack", "r1"),))
@@ -171,3 +173,28 @@ def test_a_lost_block_names_the_file() -> None:
     """Whoever reads lost data must learn which file, and that waiting helps only if a worker comes back."""
     with pytest.raises(BlockHasNoCopy, match=r"Block 16 of /f is lost: its only copy .*never persisted"):
         source_for_block(file(False), block(), LIVE, HERE, LocalFirst())
+
+
+@pytest.mark.parametrize(
+    ("host", "may_open", "kind"),
+    [("here", True, SourceKind.FILE), ("here", False, SourceKind.LOCAL), ("far", True, SourceKind.REMOTE)],
+)
+def test_only_a_replica_on_this_host_is_read_from_its_file(host: str, may_open: bool, kind: SourceKind) -> None:
+    found = source_for_block(file(), block(host), LIVE, HERE, LocalFirst(), (), lambda worker: may_open)
+    assert found == Source(address(host), kind)
+
+
+@pytest.mark.parametrize(
+    ("status", "was_last_resort", "has_other_replica", "step"),
+    [
+        pytest.param(Status.UNAVAILABLE, False, False, NextStep.NEXT_SOURCE, id="another worker may fetch it"),
+        pytest.param(Status.UNAVAILABLE, True, False, NextStep.PAUSE, id="every source has failed"),
+        pytest.param(Status.NOT_FOUND, False, True, NextStep.NEXT_SOURCE, id="evicted"),
+        pytest.param(Status.PERMISSION_DENIED, False, True, NextStep.GIVE_UP, id="every source would refuse"),
+        pytest.param(Status.OUT_OF_RANGE, False, True, NextStep.NEXT_SOURCE, id="one replica is short"),
+        pytest.param(Status.OUT_OF_RANGE, False, False, NextStep.GIVE_UP, id="the last replica is short"),
+        pytest.param(Status.OUT_OF_RANGE, True, False, NextStep.GIVE_UP, id="the master has another version"),
+    ],
+)
+def test_what_follows_a_failure(status: Status, was_last_resort: bool, has_other_replica: bool, step: NextStep) -> None:
+    assert after_failure(status, was_last_resort=was_last_resort, has_other_replica=has_other_replica) is step

@@ -34,7 +34,9 @@ class Storages:
 
 
 @asynccontextmanager
-async def copier(storage: MemoryStorage, *workers: SmallWorker) -> AsyncIterator[BlockCopier]:
+async def copier(
+    storage: MemoryStorage, *workers: SmallWorker, overflowed: str | None = None
+) -> AsyncIterator[BlockCopier]:
     """Run the workers; each holds what is in its `blocks`."""
     async with AsyncExitStack() as stack:
         for worker in workers:
@@ -50,7 +52,8 @@ async def copier(storage: MemoryStorage, *workers: SmallWorker) -> AsyncIterator
             def shuffle(self, x: Any) -> None:
                 pass
 
-        yield BlockCopier(Storages(storage), addresses, ChannelOptions(user="tester"), InOrder())  # type: ignore[arg-type]
+        storages, options = Storages(storage), ChannelOptions(user="tester")
+        yield BlockCopier(storages, addresses, options, InOrder(), lambda block_id: overflowed)  # type: ignore[arg-type]
 
 
 def stored(storage: MemoryStorage) -> bytes | None:
@@ -74,6 +77,27 @@ async def test_another_worker_goes_on_where_the_first_one_failed() -> None:
         await copying.write(TASK)
     assert stored(storage) == FIRST + SECOND
     assert [request.offset for request in other.reads] == [1 << 20, 0]
+
+
+async def test_a_worker_that_has_failed_is_asked_last() -> None:
+    """A silent worker would cost its whole timeout for each block of a large file."""
+    storage = MemoryStorage()
+    failing = SmallWorker({1: FIRST, 2: SECOND}, read_errors=[Unavailable("going down")])
+    async with copier(storage, failing, SmallWorker({1: FIRST, 2: SECOND})) as copying:
+        await copying.write(TASK)
+    assert (stored(storage), len(failing.reads)) == (FIRST + SECOND, 1)
+
+
+async def test_the_storage_goes_on_where_the_last_worker_failed() -> None:
+    """A block that found no room may be cached by a reader later. That replica must not hide the stored block."""
+    storage = MemoryStorage()
+    writer = await storage.create("/overflowed", CreateOptions())
+    await writer.write(FIRST)
+    await writer.close()
+    failing = SmallWorker({1: FIRST, 2: SECOND}, read_errors=[Unavailable("going down")], bytes_before_error=1000)
+    async with copier(storage, failing, overflowed="/overflowed") as copying:
+        await copying.write(TASK)
+    assert stored(storage) == FIRST + SECOND
 
 
 async def test_no_worker_is_left() -> None:

@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
-from pyalluxio.client.read.small_range import SmallRange
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, put_file
 from pyalluxio.errors import (
     AlluxioError,
@@ -261,7 +260,7 @@ async def test_a_small_range_comes_in_one_call(worker: WorkerUnderTest) -> None:
         (ReadRange(A, 7, SMALL_BLOCK_BYTES_MAX), DATA[7 : 7 + SMALL_BLOCK_BYTES_MAX]),
         (ReadRange(B, 0, 1000, stored), DATA[:1000]),
     ):
-        assert await (await SmallRange.get(worker.channel, what, 30)).next_chunk() == expected
+        assert await get_block(worker.channel, what, 30) == expected
     assert worker.committed == {A: len(DATA), B: 1000}
     for what, error, words in (
         (ReadRange(A, len(DATA) - 5, 10), OutOfRange, f"ended at byte {len(DATA)}"),
@@ -271,7 +270,7 @@ async def test_a_small_range_comes_in_one_call(worker: WorkerUnderTest) -> None:
         (ReadRange(B + 1, 0, 10), NotFound, "is not on this worker"),
     ):
         with pytest.raises(error, match=words):
-            await SmallRange.get(worker.channel, what, 30)
+            await get_block(worker.channel, what, 30)
     assert await worker.blocks.remove(A, timeout_s=5), "no lock is left"
 
 

@@ -6,7 +6,7 @@ import io
 from typing import TYPE_CHECKING, Any, Self
 
 from pyalluxio.client.blocking.new_text import NewText
-from pyalluxio.client.read.new_bytes import blank, writable_view
+from pyalluxio.client.read.block_reader import writable_view
 from pyalluxio.client.tracebacks import cut, end_at_caller
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.errors import AlluxioError
@@ -65,13 +65,9 @@ class FileReader(io.RawIOBase):
     def pread(self, offset: int, count: int) -> bytes:
         """Return `count` bytes from `offset`, fewer at the end only; the position stays."""
         try:
-            if 0 <= count <= self._core.length - offset:
-                content = blank(count)
-                # A block file on this host is read in this thread: handing over to the loop's takes longer than that.
-                with content.getbuffer() as view:
-                    is_read = self._core.pread_now(offset, view) is not None
-                if is_read:
-                    return content.getvalue()
+            # A block file on this host is read in this thread: handing over to the loop's takes longer than that.
+            if 0 <= count <= self._core.length - offset and (data := self._core.bytes_now(offset, count)) is not None:
+                return data
             return self._session.run(self._core.pread(offset, count))
         except AlluxioError as error:
             cut(error)

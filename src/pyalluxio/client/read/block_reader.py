@@ -1,4 +1,4 @@
-"""Reading one block: as a stream of chunks from a worker, or straight from the worker's file on this host.
+"""The calls that read one block from one worker: GetBlock, the stream of ReadBlock, and OpenLocalBlock for its file.
 
 A remote stream: the first request names block, offset and length; the worker answers with chunks and waits once too
 many are not acknowledged; the client half-closes when it has enough, and the worker then ends the call with OK.
@@ -8,17 +8,27 @@ When a block is read from its start through the under storage, the worker commit
 from __future__ import annotations
 
 import asyncio
+import io
 import os
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DeadlineExceeded, OutOfRange, Status, Unavailable
+from pyalluxio.errors import (
+    AlluxioError,
+    BlockDoesNotExist,
+    Cancelled,
+    DeadlineExceeded,
+    OutOfRange,
+    Status,
+    Unavailable,
+)
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import SMALL_BLOCKS
 
 WORKER = "alluxio.grpc.block.BlockWorker"
 
@@ -88,6 +98,27 @@ class ReadRange:
         )
 
 
+async def get_block(channel: Channel, what: ReadRange, timeout_s: float) -> bytes:
+    """Return a small range of a block with one call.
+
+    Raises:   OutOfRange: the block is shorter.  Unimplemented: the worker is an official or an older one.
+    """
+    try:
+        data: bytes = (await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)).chunk.data
+    except Cancelled as error:  # the worker has stopped
+        raise Unavailable(str(error)) from error
+    if len(data) != what.length:
+        raise _ended_early(what, what.offset + len(data))
+    return data
+
+
+def _ended_early(what: ReadRange, at: int) -> OutOfRange:
+    return OutOfRange(
+        f"Block {what.block_id} ended at byte {at}, before {what.offset + what.length}: the file changed meanwhile, or "
+        "the worker's replica is damaged."
+    )
+
+
 class RemoteBlockReader:
     """The chunks of one ReadBlock stream, in order."""
 
@@ -122,22 +153,20 @@ class RemoteBlockReader:
             return None
         try:
             async with asyncio.timeout(self._timeout_s):
-                frame = await self._stream.read()
+                while (frame := await self._stream.read()) is not None:
+                    if data := frames.data_of_read_response(frame):  # an empty chunk is not the end of the block
+                        break
         except AlluxioError as error:
-            self._is_ended = True
+            self.cancel()
             if error.status is Status.CANCELLED:
                 raise Unavailable(str(error)) from error
             raise
         except TimeoutError:
-            self._stream.cancel()
-            self._is_ended = True
+            self.cancel()
             raise DeadlineExceeded(f"No data of block {self._what.block_id} came for {self._timeout_s:g} s.") from None
         if frame is None:
             self._is_ended = True
-            raise OutOfRange(
-                f"Block {self._what.block_id} ended at byte {self._received}, before {end}: the file changed meanwhile."
-            )
-        data = frames.data_of_read_response(frame)
+            raise _ended_early(self._what, self._received)
         self._received += len(data)
         if self._received < end and self._received - self._acknowledged >= ACKNOWLEDGE_BYTES:
             self._acknowledged = self._received
@@ -181,7 +210,7 @@ class LocalBlockReader:
         self._read_bytes = 0
         self._lock = threading.Lock()
         self._users = 0
-        self._is_closed = False
+        self.is_closed = False
 
     @classmethod
     async def open(
@@ -253,14 +282,14 @@ class LocalBlockReader:
 
     def _enter(self) -> bool:
         with self._lock:
-            self._users += not self._is_closed
-            return not self._is_closed
+            self._users += not self.is_closed
+            return not self.is_closed
 
     def _leave(self, read_bytes: int) -> None:
         with self._lock:
             self._read_bytes += read_bytes
             self._users -= 1
-            if self._is_closed and self._users == 0:
+            if self.is_closed and self._users == 0:
                 os.close(self._descriptor)
 
     async def pread(self, buffer: memoryview, offset: int) -> int:
@@ -293,9 +322,9 @@ class LocalBlockReader:
     def close_now(self) -> bool:
         """Close the file; return whether it was open. The worker keeps the block until `close`."""
         with self._lock:
-            if self._is_closed:
+            if self.is_closed:
                 return False
-            self._is_closed = True
+            self.is_closed = True
             if self._users == 0:
                 os.close(self._descriptor)
         self._count(self._read_bytes)
@@ -311,3 +340,19 @@ class LocalBlockReader:
                 await self._stream.read()
         except (AlluxioError, TimeoutError):
             self._stream.cancel()
+
+
+def blank(size_bytes: int) -> io.BytesIO:
+    """Return a buffer to fill by `getbuffer`, whose `getvalue` then copies nothing.
+
+    The copy of a bytearray would take several times as long as reading a cached file.
+    """
+    return io.BytesIO(bytes(size_bytes))
+
+
+def writable_view(buffer: Any) -> memoryview:
+    """Return the bytes of a caller's buffer, of any type and shape. Raises TypeError: they cannot be filled."""
+    view = memoryview(buffer)
+    if view.readonly or not view.c_contiguous:
+        raise TypeError(f"Cannot read into this {type(buffer).__name__}: it must be writable and C-contiguous.")
+    return view.cast("B") if view.nbytes else memoryview(bytearray())

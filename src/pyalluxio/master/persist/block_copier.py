@@ -1,19 +1,25 @@
 """Copies files into the under storage that no worker can persist.
 
-Blocks come from workers, or from the under storage if no worker had space for them.
+Blocks come from workers, or from the under storage if no worker had space for them. They are read by the loop that
+clients use, but without pauses: if every source of a block fails, the queue of files to persist tries again later.
 """
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from pyalluxio.client.read.block_reader import ReadRange, RemoteBlockReader
-from pyalluxio.errors import AlluxioError, BlockDoesNotExist, UfsError
+from pyalluxio.client.file_info import BlockInfo, WorkerAddress, worker_address
+from pyalluxio.client.policy import Source, SourceKind
+from pyalluxio.client.read.block_reader import ReadRange
+from pyalluxio.client.read.block_sources import BlockSource, WorkerSource
+from pyalluxio.client.read.failover import BlockRead, Sources
+from pyalluxio.errors import BlockDoesNotExist, UfsError
 from pyalluxio.master.namespace.under_storages import UnderStorages
 from pyalluxio.master.persist.persistence import OwnTask
-from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsWriter
+from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsReader, UfsWriter
 from pyalluxio.wire.channel import Channel, ChannelOptions
 
 CHUNK_TIMEOUT_S = 60.0
@@ -21,7 +27,7 @@ COPY_BYTES = 4 << 20
 
 
 class BlockCopier:
-    """Streams files, one channel per block, with flow control from the storage back to the worker."""
+    """Streams files, with flow control from the storage back to the worker."""
 
     def __init__(
         self,
@@ -49,83 +55,97 @@ class BlockCopier:
         ufs = self._under_storages.of_mount(task.mount_id)
         length_bytes = sum(length_bytes for _, length_bytes in task.blocks)
         writer = await ufs.create(task.temp_ufs_path, CreateOptions(length_bytes=length_bytes))
+        workers = _Workers(self._options)
         try:
-            for block_id, length_bytes in task.blocks:
-                await self._copy(block_id, length_bytes, writer, ufs)
+            try:
+                for block_id, length_bytes in task.blocks:
+                    await self._copy(BlockInfo(block_id, length_bytes, 0), workers, ufs, writer)
+            finally:
+                await workers.close()
         except BaseException:
             await writer.abort()
             raise
         await writer.close()
 
-    async def _copy(self, block_id: int, length_bytes: int, writer: UfsWriter, ufs: Ufs) -> None:
-        if length_bytes == 0:
-            return
-        addresses = list(self._addresses(block_id))
-        self._rng.shuffle(addresses)
-        if not addresses and (path := self._stored_at(block_id)) is not None:
-            await _copy_stored(ufs, path, length_bytes, writer)
-            return
-        if not addresses:
-            raise BlockDoesNotExist(f"No worker has block {block_id} now.")
-        done = 0
-        for number, address in enumerate(addresses, start=1):
-            try:
-                await self._copy_from(f"{address.host}:{address.dataPort}", block_id, done, length_bytes, writer)
-                return
-            except _Interrupted as interrupted:
-                done = interrupted.position
-                if number == len(addresses):
-                    raise interrupted.error from interrupted
-        raise AssertionError("unreachable: the last address returns or raises")
-
-    async def _copy_from(self, address: str, block_id: int, done: int, length_bytes: int, writer: UfsWriter) -> None:
-        """Append the rest of a block.
-
-        Raises:   _Interrupted: the worker failed.  The storage's error: then its content is undefined.
-        """
-        channel = Channel(address, self._options)
-        position = done
-        reader: RemoteBlockReader | None = None
+    async def _copy(self, block: BlockInfo, workers: _Workers, ufs: Ufs, writer: UfsWriter) -> None:
+        """Append a block. An error of the writer ends the copy, since the file's content is undefined after it."""
+        holders = [worker_address(message) for message in self._addresses(block.block_id)]
+        self._rng.shuffle(holders)
+        holders.sort(key=workers.have_failed.__contains__)
+        sources = _Replicas(workers, holders, ufs, self._stored_at(block.block_id))
+        read = BlockRead(sources, block, 0, block.length)
         try:
-            while True:
-                try:
-                    if reader is None:
-                        what = ReadRange(block_id, position, length_bytes - position)
-                        reader = await RemoteBlockReader.open(channel, what, CHUNK_TIMEOUT_S)
-                    chunk = await reader.next_chunk()
-                except AlluxioError as error:
-                    raise _Interrupted(position, error) from error
-                if chunk is None:
-                    await reader.close()
-                    return
-                await writer.write(chunk)
-                position += len(chunk)
+            while not read.is_done:
+                await writer.write(await read.read(COPY_BYTES))
         except BaseException:
-            if reader is not None:
-                reader.cancel()
+            await read.abort()
             raise
-        finally:
-            await channel.close()
+        await read.close()
+        workers.have_failed.update(sources.failed.intersection(holders))
 
 
-async def _copy_stored(ufs: Ufs, path: str, length_bytes: int, writer: UfsWriter) -> None:
-    source = await ufs.open_reader(path, 0, length_bytes)
-    try:
-        left = length_bytes
-        while left > 0:
-            data = await source.read(min(left, COPY_BYTES))
-            if not data:
-                raise UfsError(f"{path} is {left} bytes shorter than its block of {length_bytes}.")
-            await writer.write(data)
-            left -= len(data)
-    finally:
-        await source.close()
+class _Workers:
+    """The connections for one file. Workers that have failed are asked last: a silent one costs a minute each time."""
+
+    def __init__(self, options: ChannelOptions) -> None:
+        self._options = options
+        self._channels: dict[WorkerAddress, Channel] = {}
+        self.only_streams: set[WorkerAddress] = set()
+        self.have_failed: set[WorkerAddress] = set()
+
+    def channel(self, address: WorkerAddress) -> Channel:
+        if address not in self._channels:
+            self._channels[address] = Channel(address.target, self._options)
+        return self._channels[address]
+
+    async def close(self) -> None:
+        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
 
-class _Interrupted(Exception):
-    """A worker failed after some bytes; another one continues where it stopped."""
+class _Replicas(Sources):
+    """The sources of one block, each tried once: the workers in the given order, and then its file in the storage."""
 
-    def __init__(self, position: int, error: AlluxioError) -> None:
-        super().__init__(str(error))
-        self.position = position
-        self.error = error
+    def __init__(self, workers: _Workers, holders: Sequence[WorkerAddress], ufs: Ufs, stored_at: str | None) -> None:
+        super().__init__()
+        self._workers = workers
+        self._ufs = ufs
+        self._places: list[WorkerAddress | str] = [*holders] if stored_at is None else [*holders, stored_at]
+
+    async def choose(self, read: BlockRead) -> BlockSource:
+        place = next((place for place in self._places if place not in self.failed), None)
+        if place is None:
+            raise BlockDoesNotExist(f"No worker has block {read.block.block_id} now.")
+        what = ReadRange(read.block.block_id, read.offset, read.end - read.offset)
+        if isinstance(place, str):
+            return _StoredBlock(self._ufs, place, what)
+        return WorkerSource(self._workers, Source(place, SourceKind.REMOTE), what, CHUNK_TIMEOUT_S)
+
+    def has_other_replica(self, block: BlockInfo, source: BlockSource) -> bool:
+        return any(place not in self.failed and place != source.name for place in self._places)
+
+
+class _StoredBlock(BlockSource):
+    """A block that has a file of its own in the under storage, because no worker had space for it."""
+
+    def __init__(self, ufs: Ufs, path: str, what: ReadRange) -> None:
+        self.name = self._path = path
+        self._ufs = ufs
+        self._what = what
+        self._left = what.length
+        self._reader: UfsReader | None = None
+
+    async def open(self) -> None:
+        self._reader = await self._ufs.open_reader(self._path, self._what.offset, self._what.length)
+
+    async def read(self, size: int) -> memoryview:
+        assert self._reader is not None
+        data = await self._reader.read(size)
+        if not data:
+            raise UfsError(f"{self._path} is {self._left} bytes shorter than block {self._what.block_id}.")
+        self._left -= len(data)
+        return memoryview(data)
+
+    async def close(self) -> None:
+        reader, self._reader = self._reader, None
+        if reader is not None:
+            await reader.close()

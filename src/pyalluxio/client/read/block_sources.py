@@ -1,0 +1,286 @@
+"""The places that a range of a block can be read from: a file on this host, or a worker.
+
+A source reads one range once, and raises an error if it cannot. It neither retries nor knows of other sources:
+`failover.py` does that. To read from a new kind of place, subclass `BlockSource` and let a `Sources` choose it.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+from typing import TYPE_CHECKING, ClassVar, Protocol
+
+from pyalluxio.client.policy import Source, SourceKind
+from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, RemoteBlockReader, get_block
+from pyalluxio.errors import AlluxioError, InvariantViolated, Status, Unimplemented
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+
+if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
+    from pyalluxio.client.file_info import BlockInfo, WorkerAddress
+    from pyalluxio.wire.channel import Channel
+
+# How many block files of one file stay open. In a larger file, the further blocks take turns in one of these slots.
+LOCAL_BLOCKS_OPEN_MAX = 16
+# A block that had this many turns is read often. It gets a slot of its own, which costs about as much as they did.
+TURNS_MAX = 32
+
+NOTHING = memoryview(b"")
+
+# Wraps each wait for a worker, and may end it with an error; see `SilentWorkers.waiting`.
+Watch = Callable[[], AbstractContextManager[None]]
+
+
+class BlockSource(ABC):
+    """One range of one block at one place: `open`, `read` until the range ends, and then `close` or `abort`.
+
+    `open` and the reads raise an AlluxioError if the place fails. A read that returns no bytes means that the source
+    was closed without any fault, and that a source has to be chosen again.
+    """
+
+    # Identifies the place in the set of those that have failed.
+    name: Hashable
+    # Whether the source has `read_into`, which saves a copy.
+    fills_buffers: ClassVar[bool] = False
+
+    @abstractmethod
+    async def open(self) -> None:
+        """Request the range."""
+
+    @abstractmethod
+    async def read(self, size: int) -> memoryview:
+        """Return the next bytes. The caller needs `size` of them now, but takes any number within the range."""
+
+    async def read_into(self, view: memoryview) -> int:
+        """Write the next bytes to the start of `view`, and return their number."""
+        raise InvariantViolated(f"{type(self).__name__} does not fill buffers.")
+
+    @abstractmethod
+    async def close(self) -> None:
+        """Release the source in an orderly way, also before the end of the range."""
+
+    async def abort(self) -> None:
+        """Release the source after a failure, without waiting for a server that may not answer."""
+        await self.close()
+
+
+# --- a worker ---------------------------------------------------------------------------------------------------------
+
+
+class Workers(Protocol):
+    """The connections to workers. `only_streams` remembers those that lack GetBlock: official and older ones."""
+
+    only_streams: set[WorkerAddress]
+
+    def channel(self, address: WorkerAddress) -> Channel: ...
+
+
+class WorkerSource(BlockSource):
+    """A worker sends the range, from its own replica or from the under storage.
+
+    A small range of a replica takes one GetBlock call, since setting up a stream takes longer than these bytes need to
+    arrive. Every other range is a ReadBlock stream.
+    """
+
+    def __init__(
+        self, workers: Workers, place: Source, what: ReadRange, timeout_s: float, watch: Watch = nullcontext
+    ) -> None:
+        self.name = place.address
+        self.place = place
+        self.what = what
+        self._workers = workers
+        self._timeout_s = timeout_s
+        self._watch = watch
+        self._stream: RemoteBlockReader | None = None
+        self._reply = NOTHING  # of GetBlock
+
+    @property
+    def is_streaming(self) -> bool:
+        """Whether `close` has to wait for the worker."""
+        return self._stream is not None
+
+    async def open(self) -> None:
+        workers, address = self._workers, self.place.address
+        channel = workers.channel(address)
+        is_small = self.what.length <= SMALL_BLOCK_BYTES_MAX and self.place.kind is not SourceKind.UFS
+        with self._watch():
+            if is_small and address not in workers.only_streams:
+                try:
+                    self._reply = memoryview(await get_block(channel, self.what, self._timeout_s))
+                    return
+                except Unimplemented:
+                    workers.only_streams.add(address)
+            self._stream = await RemoteBlockReader.open(channel, self.what, self._timeout_s)
+
+    async def read(self, size: int) -> memoryview:
+        if self._stream is None:
+            reply, self._reply = self._reply, NOTHING
+            return reply
+        with self._watch():
+            return await self._stream.next_chunk() or NOTHING
+
+    async def close(self) -> None:
+        if self._stream is not None:
+            await self._stream.close()
+
+    async def abort(self) -> None:
+        if self._stream is not None:
+            self._stream.cancel()
+
+
+# --- a file on this host ----------------------------------------------------------------------------------------------
+
+
+class UnusableFile(Exception):
+    """A block's file is missing, forbidden, too short or unreadable. Its worker may still be able to send the block."""
+
+
+class LocalFileSource(BlockSource):
+    """This process reads the worker's file of the block itself (short circuit).
+
+    The file belongs to `OpenBlockFiles` and stays open after `close`, so the next read of the block needs no call.
+    """
+
+    fills_buffers = True
+
+    def __init__(
+        self,
+        files: OpenBlockFiles,
+        block: BlockInfo,
+        offset: int,
+        worker: WorkerAddress | None = None,
+        watch: Watch = nullcontext,
+    ) -> None:
+        """Prepare to read from byte `offset` of a block. Without a `worker`, only a file that is open is used."""
+        self.name = self._worker = worker
+        self._files = files
+        self._block = block
+        self._offset = offset
+        self._watch = watch
+        self._file = files.by_offset.get(block.offset)
+
+    async def open(self) -> None:
+        if self._file is None and self._worker is not None:
+            self._file = await self._files.open(self._worker, self._block, self._watch)
+
+    async def read(self, size: int) -> memoryview:
+        assert self._file is not None
+        try:
+            data = await self._file.read(self._offset, size)
+        except OSError:
+            data = b""
+        self._offset += len(data)
+        if not data:
+            await self._give_up(self._file)
+        return memoryview(data)
+
+    async def read_into(self, view: memoryview) -> int:
+        assert self._file is not None
+        try:
+            count = await self._file.pread(view, self._offset)
+        except OSError:
+            count = 0
+        self._offset += count
+        if not count:
+            await self._give_up(self._file)
+        return count
+
+    async def _give_up(self, file: LocalBlockReader) -> None:
+        """Raise UnusableFile for a file that returned nothing, unless another read has closed it to take its slot."""
+        if not file.is_closed:
+            await self._files.forget(self._block)
+            raise UnusableFile
+
+    async def close(self) -> None:
+        """Do nothing."""
+
+
+class OpenBlockFiles:
+    """The open block files of one file, at most LOCAL_BLOCKS_OPEN_MAX. Any thread may look into `by_offset`."""
+
+    def __init__(self, context: Context, timeout_s: float, *, promote: bool) -> None:
+        """With `promote` every block is opened by asking its worker, which first moves it to the top tier."""
+        self._context = context
+        self._timeout_s = timeout_s
+        self._promote = promote
+        # By the position of the block in the file. The first one is closed when a slot is needed.
+        self.by_offset: OrderedDict[int, LocalBlockReader] = OrderedDict()
+        self._turns: dict[int, int] = {}  # by block id
+        self._is_closed = False
+
+    def open_now(self, block: BlockInfo) -> bool:
+        """Open a block in a known folder of any worker that has it, without a call; return whether that worked."""
+        for location in () if self._promote else block.locations:
+            file = self._context.folders.open(location.address, block)
+            if file is not None:
+                self.by_offset[block.offset] = file
+                return True
+        return False
+
+    async def open(self, worker: WorkerAddress, block: BlockInfo, watch: Watch) -> LocalBlockReader:
+        """Return a worker's file of a block: by its name if the folder is known, and else by asking the worker.
+
+        Raises:   UnusableFile.  The error of the worker.
+        """
+        is_brief = len(self.by_offset) >= LOCAL_BLOCKS_OPEN_MAX
+        if is_brief:
+            turns = self._turns[block.block_id] = self._turns.get(block.block_id, 0) + 1
+            is_brief = turns % TURNS_MAX != 0
+        file = None if self._promote else self._context.folders.open(worker, block, is_brief=is_brief)
+        if file is None:
+            file, is_brief = await self._ask_for(worker, block, watch), False
+        await self._keep(file, block, is_brief=is_brief)
+        return file
+
+    async def _ask_for(self, worker: WorkerAddress, block: BlockInfo, watch: Watch) -> LocalBlockReader:
+        context = self._context
+        learn = partial(context.folders.learn, worker)
+        try:
+            with watch():
+                file = await LocalBlockReader.open(
+                    context.channel(worker), block.block_id, self._promote, self._timeout_s, context.moved.read, learn
+                )
+        except AlluxioError as error:
+            if error.status is Status.NOT_FOUND:  # evicted meanwhile: a stream may fetch it from the under storage
+                raise UnusableFile from error
+            raise
+        except OSError as error:
+            context.short_circuit_failed(worker, error)
+            raise UnusableFile from error
+        if file.length_bytes < block.length:  # a power failure may have cut it, which the worker notices in a stream
+            await file.close()
+            raise UnusableFile
+        return file
+
+    async def _keep(self, file: LocalBlockReader, block: BlockInfo, *, is_brief: bool) -> None:
+        """Keep a file open for later reads, in place of the one that was opened first if all slots are taken.
+
+        is_brief  the file is the next to be closed: that takes no call, unlike closing one that the worker has locked
+        """
+        if self._is_closed:  # while the worker was asked
+            await file.close()
+            return
+        files = self.by_offset
+        raced = files.pop(block.offset, None)
+        files[block.offset] = file
+        if raced is not None:
+            await raced.close()
+        while len(files) > LOCAL_BLOCKS_OPEN_MAX:
+            await files.popitem(last=False)[1].close()
+        if is_brief and block.offset in files:
+            files.move_to_end(block.offset, last=False)
+
+    async def forget(self, block: BlockInfo) -> None:
+        """Close the file of a block, if it is open."""
+        file = self.by_offset.pop(block.offset, None)
+        if file is not None:
+            await file.close()
+
+    async def close(self) -> None:
+        """Close all files, and those that are being opened."""
+        self._is_closed = True
+        while self.by_offset:
+            await self.by_offset.popitem()[1].close()

@@ -1,0 +1,191 @@
+"""The one loop that reads a range of a block, and fails over from one source to the next.
+
+Rule 1: the next source continues at the byte where the last one failed, so the caller gets no byte twice.
+Rule 2: `policy.after_failure` decides whether an error ends the read, selects the next source, or calls for a pause.
+Rule 3: the retry policy's deadline counts from the last progress, so a long read survives any number of restarts.
+Rule 4: only a source's own errors count against it. Neither a cancelled read nor a failure of the caller does.
+
+Sequential reads, positioned reads and the master's block copier differ only in their `Sources`, and in how long they
+keep a `BlockRead`.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any
+
+from pyalluxio.client.policy import NextStep, after_failure
+from pyalluxio.client.read.block_sources import NOTHING, BlockSource, UnusableFile
+from pyalluxio.errors import AlluxioError, BlockHasNoCopy, Status
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import BlockInfo
+    from pyalluxio.retry import Retry
+
+
+class Sources(ABC):
+    """Knows where blocks are, and which places have failed. Concurrent reads may share one."""
+
+    def __init__(self) -> None:
+        self.failed: set[Any] = set()  # names of sources
+        self.last_error: AlluxioError | None = None
+
+    @abstractmethod
+    async def choose(self, read: BlockRead) -> BlockSource:
+        """Return a source for the rest of a read, not yet opened. Raises an AlluxioError if there is none."""
+
+    @abstractmethod
+    def has_other_replica(self, block: BlockInfo, source: BlockSource) -> bool:
+        """Return whether a place other than `source` stores the block, and has not failed."""
+
+    async def release(self, read: BlockRead, source: BlockSource) -> None:
+        """Close a source that has not failed."""
+        await source.close()
+
+    async def check_version(self, error: AlluxioError) -> None:  # noqa: B027
+        """Raise a better error than that of a source whose block ended early, if the file has changed."""
+
+    def new_retry(self) -> Retry | None:
+        """Return the bounds for `pause`, or None if a read ends as soon as every source has failed."""
+        return None
+
+    async def pause(self, retry: Retry, error: AlluxioError) -> None:
+        """Wait, and then give all sources another chance. Raises the error of the read if it is time to give up."""
+        raise error
+
+
+class BlockRead:
+    """The bytes from `offset` to `end` of one block, in order. One task uses it, and ends it by `close` or `abort`.
+
+    is_positioned  the caller reads this range alone, and not the file in order
+    """
+
+    __slots__ = ("_pending", "_sources", "block", "end", "is_positioned", "may_open_file", "offset", "source")
+
+    def __init__(
+        self, sources: Sources, block: BlockInfo, offset: int, end: int, *, is_positioned: bool = False
+    ) -> None:
+        self._sources = sources
+        self.block = block
+        self.offset = offset  # of the next byte that the caller gets
+        self.end = end
+        self.is_positioned = is_positioned
+        self.may_open_file = True
+        self.source: BlockSource | None = None
+        self._pending = NOTHING  # received, and not yet returned
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the caller has got the whole range."""
+        return self.offset == self.end
+
+    async def open(self) -> None:
+        """Open a source that works, without waiting for its bytes. Reading does this, too."""
+        await self._receive(0)
+
+    async def open_only(self, source: BlockSource) -> None:
+        """Open this source, and raise its error instead of failing over. For bytes that may never be needed."""
+        await source.open()
+        self.source = source
+
+    async def read(self, size_max: int) -> memoryview:
+        """Return the next 1 to `size_max` bytes; the read must not be done."""
+        if not self._pending:
+            await self._receive(min(size_max, self.end - self.offset))
+        return self._take(size_max)
+
+    async def read_into(self, view: memoryview) -> int:
+        """Fill `view`, or as much of it as the range has left; return the number of bytes."""
+        count, done = min(len(view), self.end - self.offset), 0
+        while done < count:
+            if self._pending:
+                piece = self._take(count - done)
+                view[done : done + len(piece)] = piece
+                done += len(piece)
+            else:
+                done += await self._receive(count - done, view[done:count])
+        return count
+
+    def read_now(self, count: int) -> memoryview | None:
+        """Return the next `count` bytes if they have arrived and the read goes on after them, else None."""
+        return self._take(count) if count < len(self._pending) else None
+
+    async def close(self) -> None:
+        """Release the source, at the end of the range or before it."""
+        source, self.source, self._pending = self.source, None, NOTHING
+        if source is not None:
+            await self._sources.release(self, source)
+
+    async def abort(self) -> None:
+        """Release the source at once. A later read chooses one again."""
+        source, self.source, self._pending = self.source, None, NOTHING
+        if source is not None:
+            await source.abort()
+
+    def _take(self, size_max: int) -> memoryview:
+        piece, self._pending = self._pending[:size_max], self._pending[size_max:]
+        self.offset += len(piece)
+        return piece
+
+    async def _receive(self, size: int, view: memoryview | None = None) -> int:
+        """Get the next bytes from any source that works, or only open one if `size` is 0.
+
+        Returns:  how many bytes the source wrote straight into `view`; with 0, the bytes are in `_pending`.
+        """
+        sources = self._sources
+        retry = sources.new_retry()
+        while True:
+            source, had_failed = self.source, False
+            try:
+                if source is None:
+                    source = self.source = await sources.choose(self)
+                    had_failed = source.name in sources.failed
+                    await source.open()
+                if not size:
+                    return 0
+                if view is not None and source.fills_buffers:
+                    if count := await source.read_into(view):
+                        self.offset += count
+                        return count
+                elif data := await source.read(size):
+                    self._pending = data[: self.end - self.offset]
+                    return 0
+                await self.abort()  # the source was closed without any fault
+            except UnusableFile:
+                await self.abort()
+                self.may_open_file = False
+            except AlluxioError as error:
+                await self.abort()
+                await self._recover(error, source, retry, had_failed=had_failed)
+            except BaseException:
+                await self.abort()
+                raise
+
+    async def _recover(
+        self, error: AlluxioError, source: BlockSource | None, retry: Retry | None, *, had_failed: bool
+    ) -> None:
+        """Return when the next source may be chosen, or raise the error of the read.
+
+        source      the one that failed; None if none could be chosen
+        had_failed  it had failed before it was chosen, so there was no better one
+        """
+        sources = self._sources
+        if source is not None and error.status is Status.OUT_OF_RANGE:
+            await sources.check_version(error)
+        step = after_failure(
+            error.status,
+            was_last_resort=source is None or had_failed,
+            has_other_replica=source is not None and sources.has_other_replica(self.block, source),
+        )
+        if step is NextStep.GIVE_UP:
+            raise error
+        if source is not None:
+            sources.failed.add(source.name)
+            sources.last_error = error.with_traceback(None)  # its frames would keep the caller's buffer exported
+        elif sources.failed and sources.last_error is not None and not isinstance(error, BlockHasNoCopy):
+            error = sources.last_error  # it says more than that no source is left
+        if step is NextStep.PAUSE:
+            if retry is None:
+                raise error
+            await sources.pause(retry, error)
+            self.may_open_file = True

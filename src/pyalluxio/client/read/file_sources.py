@@ -1,0 +1,328 @@
+"""One version of an open file: where its blocks are, and what to do when no source has them.
+
+`FileSources` gives the loop of `failover.py` what only a client knows. It asks `policy.source_for_block` with the
+file's status and the list of live workers, and fetches both again after a pause. Each new status is compared with the
+old one, so the bytes of two versions are never mixed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pyalluxio.client.options import get_status
+from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
+from pyalluxio.client.read.block_reader import WORKER, ReadRange, UfsBlock
+from pyalluxio.client.read.block_sources import (
+    BlockSource,
+    LocalFileSource,
+    OpenBlockFiles,
+    UnusableFile,
+    Watch,
+    WorkerSource,
+)
+from pyalluxio.client.read.failover import BlockRead, Sources
+from pyalluxio.errors import (
+    AlluxioError,
+    BlockHasNoCopy,
+    InvalidArgument,
+    NotFound,
+    OutOfRange,
+    Status,
+    Unavailable,
+    from_status,
+)
+from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
+from pyalluxio.ufs import fingerprint
+from pyalluxio.wire.gen import block_worker_pb2
+from pyalluxio.wire.methods import method
+
+if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
+    from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
+
+_RETRYABLE = TRANSIENT | RESTARTING
+# If the under storage lacks the file, the replica that is known here may be evicted while another worker has one.
+_RETRYABLE_WITHOUT_UFS = _RETRYABLE | {Status.NOT_FOUND}
+
+LOST_BELIEVED_S = 5.0
+CACHE_REQUEST_TIMEOUT_S = 30.0
+
+
+class FileReplaced(OutOfRange):
+    """The path of an open file now refers to another file or version; `now` is its status."""
+
+    def __init__(self, opened: FileInfo, status: FileInfo) -> None:
+        super().__init__(
+            f"{opened.path} was replaced while it was read: file {opened.file_id} of {opened.length} bytes was opened, "
+            f"now it is file {status.file_id} of {status.length} bytes. Open it again."
+        )
+        self.now = status
+
+
+def has_other_content(opened: FileInfo, now: FileInfo) -> bool:
+    """Return whether a path has other content than before.
+
+    The modification time does not count: setting a TTL changes it as well. A fingerprint counts once both are
+    known, since a file that was persisted meanwhile has gained one.
+    """
+    if (opened.file_id, opened.length, opened.block_ids) != (now.file_id, now.length, now.block_ids):
+        return True
+    before, after = fingerprint.parse(opened.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)
+    return before is not None and after is not None and not before.matches_content(after)
+
+
+class FileSources(Sources):
+    """The sources of one version of a file. `status` is replaced by newer ones of that version."""
+
+    def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
+        super().__init__()
+        self._context = context
+        self._settings = settings = context.settings_at(status.path)
+        self.status = status
+        self._status_at_s = context.clock()
+        self.read_type = read_type
+        self.files = OpenBlockFiles(context, settings.read_timeout_s, promote=read_type == "CACHE_PROMOTE")
+        self._without_file: set[int] = set()  # ids of blocks for which `open_at` found no file
+        self._cache_requested: set[int] = set()  # block ids
+        self._is_closed = False
+
+    async def close(self) -> None:
+        """Close the block files; no further source is chosen."""
+        self._is_closed = True
+        await self.files.close()
+
+    def block_at(self, position: int) -> BlockInfo:
+        """Return the block that holds a byte of the file."""
+        status = self.status
+        index = position // status.block_size_bytes
+        if index >= len(status.blocks):
+            raise Unavailable(f"Byte {position} of {status.path} is beyond its {len(status.blocks)} blocks.")
+        return status.blocks[index]
+
+    def read_at(self, position: int, count: int | None = None) -> BlockRead:
+        """Return a read from a position to the end of its block, or a positioned read of at most `count` bytes."""
+        block = self.block_at(position)
+        offset = position - block.offset
+        if offset >= block.length:
+            raise Unavailable(f"Byte {position} of {self.status.path} is beyond the end of block {block.block_id}.")
+        if count is None:
+            return BlockRead(self, block, offset, block.length)
+        return BlockRead(self, block, offset, min(offset + count, block.length), is_positioned=True)
+
+    # --- choosing ---------------------------------------------------------------------------------------------------
+
+    async def choose(self, read: BlockRead) -> BlockSource:
+        context, settings = self._context, self._settings
+        if self._is_closed:
+            raise InvalidArgument(f"{self.status.path} is closed.")
+        if read.may_open_file and read.block.offset in self.files.by_offset:
+            return LocalFileSource(self.files, read.block, read.offset)
+        if context.clock() - self._status_at_s > settings.status_expires_s:
+            await self._refresh()
+        workers = await context.answering_workers(self.failed)
+        block = self.block_at(read.block.offset)  # with the latest locations
+        may_open = self._may_short_circuit if read.may_open_file else None
+        place = source_for_block(
+            self.status, block, workers, settings.locality, settings.ufs_read_policy, self.failed, may_open
+        )
+        watch = self._watch(place.address, block)
+        if place.kind is SourceKind.FILE:
+            return LocalFileSource(self.files, block, read.offset, place.address, watch)
+        length = read.end - read.offset
+        what = ReadRange(
+            block_id=block.block_id,
+            offset=read.offset,
+            length=length,
+            ufs=self._ufs_block(block),
+            promote=self.read_type == "CACHE_PROMOTE",
+            position_short=read.is_positioned and length < settings.pread_bytes_max,
+            chunk_bytes=settings.reader_chunk_bytes,
+        )
+        return WorkerSource(context, place, what, settings.read_timeout_s, watch)
+
+    def has_other_replica(self, block: BlockInfo, source: BlockSource) -> bool:
+        holders = {location.address for location in self.block_at(block.offset).locations}
+        return bool(holders - self.failed - {source.name})
+
+    def _may_short_circuit(self, worker: WorkerAddress) -> bool:
+        return self._context.may_short_circuit(worker, self._settings)
+
+    def _watch(self, worker: WorkerAddress, block: BlockInfo) -> Watch:
+        """Return what ends a wait for a silent worker as soon as another one that can send the block answers."""
+
+        def can_take_over(other: WorkerAddress) -> bool:
+            has_replica = any(location.address == other for location in block.locations)
+            return other not in self.failed and (has_replica or is_in_ufs(self.status))
+
+        timeout_s = self._settings.read_timeout_s
+        return partial(self._context.silent.waiting, self.status.path, worker, timeout_s, can_take_over)
+
+    def _ufs_block(self, block: BlockInfo) -> UfsBlock | None:
+        status = self.status
+        concurrency = self._settings.ufs_read_concurrency_max
+        no_cache = self.read_type == "NO_CACHE"
+        if status.is_persisted:
+            return UfsBlock(
+                status.ufs_path, block.offset, block.length, status.mount_id, no_cache, concurrency_max=concurrency
+            )
+        if status.persistence_state == "TO_BE_PERSISTED":
+            return UfsBlock("", 0, block.length, status.mount_id, no_cache, True, concurrency)
+        return None
+
+    # --- opening before the bytes are needed ------------------------------------------------------------------------
+    # These try the best source once and ignore its error: the read that needs the bytes fails over, or raises it.
+
+    def open_now(self) -> bool:
+        """Open the only block of the file without any call; return whether that was possible."""
+        (block,) = self.status.blocks
+        return bool(self.files.by_offset) or (self._settings.short_circuit and self.files.open_now(block))
+
+    def can_open_at(self, position: int) -> bool:
+        """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
+        blocks = self.status.blocks
+        index = position // self.status.block_size_bytes if blocks else 0
+        if index >= len(blocks):
+            return False
+        block = blocks[index]
+        if block.offset in self.files.by_offset or block.block_id in self._without_file:
+            return False
+        return any(self._may_short_circuit(location.address) for location in block.locations)
+
+    async def open_at(self, position: int) -> None:
+        """Open the file of the block that holds a byte, if its best source is such a file."""
+        with suppress(AlluxioError):
+            read = self.read_at(position)
+            with suppress(AlluxioError, UnusableFile):
+                source = await self.choose(read)
+                if isinstance(source, LocalFileSource):
+                    await source.open()
+                    return
+            self._without_file.add(read.block.block_id)
+
+    @property
+    def is_distant(self) -> bool:
+        """Whether the file's under storage is across a network, so that reading ahead pays."""
+        return "://" in self.status.ufs_path.removeprefix("file://")
+
+    async def read_ahead(self, position: int) -> BlockRead | None:
+        """Request the block at a position if it is not cached, so that a worker fetches it meanwhile."""
+        with suppress(AlluxioError):
+            read = self.read_at(position)
+            source = await self.choose(read)
+            if isinstance(source, WorkerSource) and source.place.kind is SourceKind.UFS:
+                await read.open_only(source)
+                return read
+        return None
+
+    # --- when no source is left -------------------------------------------------------------------------------------
+
+    def new_retry(self) -> Retry:
+        retryable = _RETRYABLE if is_in_ufs(self.status) else _RETRYABLE_WITHOUT_UFS
+        return Retry(self._settings.block_read_retry, self._context.clock, self._context.chance, retryable)
+
+    async def pause(self, retry: Retry, error: AlluxioError) -> None:
+        """Wait and ask the master again, until the retry policy gives up; sooner if no worker has the block."""
+        waited_s, left_s, reason = retry.elapsed_s(), retry.remaining_s(), str(error)
+        if self._has_no_replica(error):
+            left_s = min(left_s, self._settings.no_copy_wait_ms / 1000 - waited_s)
+            reason = "no live worker has the block"
+            if self._is_lost() or left_s <= 0:
+                raise self._with_path(error)
+        delay_s = retry.delay_s(error)
+        if delay_s is None:
+            if error.status is Status.NOT_FOUND:  # the file may have been moved or deleted meanwhile
+                await self._explain(error)
+            raise self._with_path(error) from error
+        self._context.report_wait(self.status.path, reason, waited_s, left_s)
+        await asyncio.sleep(delay_s)
+        self.failed.clear()
+        await self._refresh()
+        await self._context.workers(fresh=True)
+
+    async def check_version(self, error: AlluxioError) -> None:
+        await self._explain(error, sync_interval_ms=0)
+
+    def _with_path(self, error: AlluxioError) -> AlluxioError:
+        """Return a worker's error with the path of the file, since a worker knows only blocks."""
+        if error.status not in _RETRYABLE_WITHOUT_UFS or isinstance(error, BlockHasNoCopy):
+            return error
+        return from_status(error.status, f"Cannot read {self.status.path}: {error}")
+
+    def _has_no_replica(self, error: AlluxioError) -> bool:
+        """Return whether no worker has the block, or the one that was known to have it has evicted it."""
+        return isinstance(error, BlockHasNoCopy) or (error.status is Status.NOT_FOUND and not is_in_ufs(self.status))
+
+    def _is_lost(self) -> bool:
+        """Return whether the master recently reported the file as lost."""
+        age_s = self._context.clock() - self._status_at_s
+        return self.status.persistence_state == "LOST" and age_s < LOST_BELIEVED_S
+
+    async def _explain(self, error: AlluxioError, sync_interval_ms: int | None = None) -> None:
+        """Raise the reason why a worker did not have the opened file, if the master knows it."""
+        try:
+            await self._refresh(sync_interval_ms)
+        except (OutOfRange, NotFound) as cause:
+            raise cause from error
+        except AlluxioError:
+            return  # without the master, the worker's error has to do
+
+    async def _refresh(self, sync_interval_ms: int | None = None) -> None:
+        """Ask the master where the blocks are now.
+
+        Raises:   FileReplaced: the path has other content than when it was opened; the two must never be mixed.
+        """
+        # Not as an open: a file that is open stays readable when its mode changes.
+        options = get_status(self._settings.defaults, sync_interval_ms=sync_interval_ms)
+        status = await self._context.master.get_status(self.status.path, options)
+        if has_other_content(self.status, status):
+            raise FileReplaced(self.status, status)
+        self.status, self._status_at_s = status, self._context.clock()
+
+    # --- after a read -----------------------------------------------------------------------------------------------
+
+    async def release(self, read: BlockRead, source: BlockSource) -> None:
+        """Close a source, and have its block cached where it will be read next.
+
+        A worker commits a block that it has fetched before it ends the stream. A sequential read waits for that, so a
+        file is cached once it has been read. A positioned read does not: it would take a second round trip.
+        """
+        if not isinstance(source, WorkerSource):
+            await source.close()
+            return
+        if source.is_streaming and not (read.is_positioned and self._context.in_background(source.close())):
+            await source.close()
+        was_read_whole = source.what.offset == 0 and read.offset == read.block.length
+        self._request_cache(self.block_at(read.block.offset), source.place, was_read_whole=was_read_whole)
+
+    def _request_cache(self, block: BlockInfo, place: Source, *, was_read_whole: bool) -> None:
+        """Ask a worker to keep a block that came from elsewhere, once per block.
+
+        The worker on this host is asked if there is one, else the worker that fetched the block from the under storage,
+        unless reading all of it in order has cached it there already.
+        """
+        settings = self._settings
+        if self.read_type == "NO_CACHE" or place.kind is SourceKind.LOCAL or block.block_id in self._cache_requested:
+            return
+        if 0 < self.status.replication_max <= len(block.locations):
+            return
+        local = next(
+            (one.address for one in self._context.workers_known if settings.locality.is_local(one.address)), None
+        )
+        target = local if local is not None and settings.passive_cache else place.address
+        if target == place.address and (place.kind is SourceKind.REMOTE or was_read_whole):
+            return
+        self._cache_requested.add(block.block_id)
+        self._context.in_background(self._cache(target, place.address, block))
+
+    async def _cache(self, target: WorkerAddress, source: WorkerAddress, block: BlockInfo) -> None:
+        ufs = self._ufs_block(block)
+        request = block_worker_pb2.CacheRequest(block_id=block.block_id, length=block.length)
+        request.source_host = source.container_host or source.host
+        request.source_port = source.data_port
+        setattr(request, "async", True)
+        if ufs is not None:
+            request.open_ufs_block_options.CopyFrom(ufs.message())
+        await self._context.channel(target).unary(method(WORKER, "Cache"), request, CACHE_REQUEST_TIMEOUT_S)
