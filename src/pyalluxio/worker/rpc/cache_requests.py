@@ -55,7 +55,7 @@ IN_WORK_PER_READ = 4
 _RETRYABLE = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.RESOURCE_EXHAUSTED, Status.DEADLINE_EXCEEDED})
 
 
-class BlockSource(Struct, frozen=True):
+class CacheOrigin(Struct, frozen=True):
     """The source of a block; without a worker, the under storage."""
 
     length_bytes: int
@@ -96,7 +96,7 @@ class CacheRequests:
         self._report_changes = report_changes
         self._reads = asyncio.Semaphore(tasks_max)
         self._tasks = ParallelTasks("cache", IN_WORK_PER_READ * tasks_max, self._work)
-        self._queue: asyncio.Queue[tuple[BlockId, BlockSource, asyncio.Future[None]]] = asyncio.Queue(queue_max)
+        self._queue: asyncio.Queue[tuple[BlockId, CacheOrigin, asyncio.Future[None]]] = asyncio.Queue(queue_max)
         self._wanted: dict[BlockId, asyncio.Future[None]] = {}
 
     def start(self) -> None:
@@ -142,7 +142,7 @@ class CacheRequests:
             check_block_id(block.block_id, "Load")
             mount = await self._mounts.get(block.mountId)
             path = block.ufs_path and mount.path_below(block.ufs_path)
-            source = BlockSource(block.length, path, block.offset_in_file, block.mountId)
+            source = CacheOrigin(block.length, path, block.offset_in_file, block.mountId)
             await self._enqueue(BlockId(block.block_id), source, wait_for_room=True)
         except AlluxioError as error:
             return error
@@ -159,7 +159,7 @@ class CacheRequests:
         self._metrics.add(counters.CACHE_REQUESTS_ASYNC if is_async else counters.CACHE_REQUESTS_SYNC)
         if self._blocks.store.committed(block_id) is not None:
             if not is_async and not request.open_ufs_block_options.ufs_path:
-                self._blocks.keep(block_id)  # see `BlockSource.is_moving`
+                self._blocks.keep(block_id)  # see `CacheOrigin.is_moving`
             return
         if not is_async:
             await self._enqueue(block_id, await self._source(request))
@@ -175,7 +175,7 @@ class CacheRequests:
             self._metrics.add(counters.CACHE_FAILED_BLOCKS)
             log.info("Not cached: %s", error)
 
-    async def _source(self, request: Any) -> BlockSource:
+    async def _source(self, request: Any) -> CacheOrigin:
         options = request.open_ufs_block_options
         path = options.ufs_path
         if path:
@@ -184,9 +184,9 @@ class CacheRequests:
         worker = "" if is_own else f"{request.source_host}:{request.source_port}"
         # Clients request spare copies without waiting for them.
         is_moving = bool(worker) and not path and not getattr(request, "async", True)
-        return BlockSource(request.length, path, options.offset_in_file, options.mountId, worker, options, is_moving)
+        return CacheOrigin(request.length, path, options.offset_in_file, options.mountId, worker, options, is_moving)
 
-    async def _enqueue(self, block_id: BlockId, source: BlockSource, *, wait_for_room: bool = False) -> None:
+    async def _enqueue(self, block_id: BlockId, source: CacheOrigin, *, wait_for_room: bool = False) -> None:
         """Wait until the block is here."""
         if self._blocks.store.committed(block_id) is not None:
             return
@@ -211,7 +211,7 @@ class CacheRequests:
             done = self._add(block_id, source)
         await asyncio.shield(done)
 
-    def _add(self, block_id: BlockId, source: BlockSource) -> asyncio.Future[None]:
+    def _add(self, block_id: BlockId, source: CacheOrigin) -> asyncio.Future[None]:
         running = self._wanted.get(block_id)
         if running is not None:
             return running
@@ -258,7 +258,7 @@ class CacheRequests:
         self._metrics.add(counters.CACHE_FAILED_BLOCKS)
         done.set_exception(error)
 
-    async def _fetch(self, block_id: BlockId, source: BlockSource) -> None:
+    async def _fetch(self, block_id: BlockId, source: CacheOrigin) -> None:
         """Copy a block here and report it to the master. Raises the error of the source or of the store."""
         if self._blocks.store.committed(block_id) is not None:
             return
@@ -269,7 +269,7 @@ class CacheRequests:
             self._metrics.add(counters.CACHE_SUCCEEDED_BLOCKS)
             self._metrics.add(counters.CACHE_BLOCKS_SIZE, source.length_bytes)
 
-    async def _copy(self, block_id: BlockId, source: BlockSource) -> CommittedBlock | None:
+    async def _copy(self, block_id: BlockId, source: CacheOrigin) -> CommittedBlock | None:
         """Copy a block here; return None if another stream is writing it."""
         session = new_session()
         try:
@@ -283,7 +283,7 @@ class CacheRequests:
         finally:
             self._blocks.end_session(session)
 
-    async def _fill(self, session: SessionId, block_id: BlockId, source: BlockSource) -> None:
+    async def _fill(self, session: SessionId, block_id: BlockId, source: CacheOrigin) -> None:
         writer = self._blocks.open_writer(session, block_id)
         pieces = self._from_worker(block_id, source) if source.worker else self._from_ufs(block_id, source)
         try:
@@ -297,7 +297,7 @@ class CacheRequests:
                 f"Block {block_id} should have {source.length_bytes} bytes; its source sent {writer.position}."
             )
 
-    async def _from_ufs(self, block_id: BlockId, source: BlockSource) -> AsyncIterator[bytes]:
+    async def _from_ufs(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
         rest = source.length_bytes
         opened = await self._ufs_blocks.open(block_id, source.mount_id, source.ufs_path, source.offset_in_file, rest)
         async with opened:
@@ -308,7 +308,7 @@ class CacheRequests:
                 yield piece
             await opened.confirm()
 
-    async def _from_worker(self, block_id: BlockId, source: BlockSource) -> AsyncIterator[bytes]:
+    async def _from_worker(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
         request = pb.ReadRequest(block_id=block_id, offset=0, length=source.length_bytes, chunk_size=CHUNK_BYTES)
         if source.ufs_options is not None:
             request.open_ufs_block_options.CopyFrom(source.ufs_options)
