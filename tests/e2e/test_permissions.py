@@ -53,7 +53,7 @@ def test_an_open_file_stays_readable_when_its_mode_changes(served: Cluster) -> N
             await files.write_bytes("/open/own", b"own")
             async with await files.open_file("/open/own") as file:
                 await files.set_attribute("/open/own", mode=0o200)
-                await file._refresh()
+                await file._sources._refresh()
                 data = await file.read()
             await files.delete("/open/own")
             return data

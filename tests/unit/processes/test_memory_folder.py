@@ -48,7 +48,7 @@ def test_link_is_refused(tmp_path: Path) -> None:
 
 
 def test_folder_that_was_chosen_is_the_choosers_business(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pyalluxio.processes.worker.memory_folder.ROOT_ID", -1)
+    monkeypatch.setattr("pyalluxio.processes.setup.memory_folder.ROOT_ID", -1)
     refuse_foreign(conf(tmp_path, os.geteuid() + 1, **{KEY: "/data/blocks"}))
     with pytest.raises(ConfigurationError, match="another user"):  # only the choice makes the difference
         refuse_foreign(conf(tmp_path, os.geteuid() + 1))
