@@ -18,10 +18,17 @@ import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, overload
 
-from pyalluxio.client.blocking.blocking_files import BufferedFile, FileReader, FileWriter, TextFile, WritableFile
-from pyalluxio.client.blocking.open_mode import open_mode
+from pyalluxio.client.admin.jobs import Jobs
+from pyalluxio.client.blocking.blocking_files import (
+    BufferedFile,
+    FileReader,
+    FileWriter,
+    TextFile,
+    WritableFile,
+    open_mode,
+)
 from pyalluxio.client.blocking.session import Session
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.path_calls import StrPath
@@ -29,23 +36,34 @@ from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.wire import grpc_after_fork
 
 if TYPE_CHECKING:
-    from pyalluxio.client.blocking.blocking_jobs import BlockingJobs
     from pyalluxio.client.write.file_writer import AsyncFileWriter
     from pyalluxio.conf import Configuration
 
 P = ParamSpec("P")
 R = TypeVar("R")
+Core = TypeVar("Core")
+Core_co = TypeVar("Core_co", covariant=True)
+
+
+class _Blocking(Protocol[Core_co]):
+    """The blocking form of an object whose methods are coroutines."""
+
+    @property
+    def _core(self) -> Core_co: ...
+
+    def _run(self, work: Coroutine[Any, Any, R], /) -> R: ...
 
 
 def _blocking(
-    method: Callable[Concatenate[AsyncFileSystem, P], Coroutine[Any, Any, R]],
-) -> Callable[Concatenate[FileSystem, P], R]:
+    method: Callable[Concatenate[Core, P], Coroutine[Any, Any, R]],
+) -> Callable[Concatenate[_Blocking[Core], P], R]:
     """Return the blocking form of a method, with its name, signature and documentation."""
 
-    def call(self: FileSystem, /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call(self: _Blocking[Core], /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._run(method(self._core, *args, **kwargs))
 
-    call.__name__, call.__qualname__, call.__doc__ = method.__name__, f"FileSystem.{method.__name__}", method.__doc__
+    owner = "BlockingJobs" if method.__module__ == Jobs.__module__ else "FileSystem"
+    call.__name__, call.__qualname__, call.__doc__ = method.__name__, f"{owner}.{method.__name__}", method.__doc__
     call.__wrapped__ = method  # type: ignore[attr-defined]  # help() and editors show the signature
     return call
 
@@ -213,8 +231,6 @@ class FileSystem:
     @property
     def jobs(self) -> BlockingJobs:
         """Jobs that copy, move and load files with the workers."""
-        from pyalluxio.client.blocking.blocking_jobs import BlockingJobs
-
         return BlockingJobs(self._core.jobs, self._run)
 
     exists = _blocking(AsyncFileSystem.exists)
@@ -328,3 +344,25 @@ class FileSystem:
             if created:
                 self._run(created[0].cancel())
             raise
+
+
+class BlockingJobs:
+    """Jobs that copy, move and load files with the workers; `Jobs` describes the options and errors."""
+
+    def __init__(self, jobs: Jobs, run: Callable[[Coroutine[Any, Any, Any]], Any]) -> None:
+        """Take the jobs, and the function that runs a coroutine on their event loop."""
+        self._core = jobs
+        self._run = run
+
+    copy = _blocking(Jobs.copy)
+    move = _blocking(Jobs.move)
+    load = _blocking(Jobs.load)
+    persist = _blocking(Jobs.persist)
+    free = _blocking(Jobs.free)
+    sync = _blocking(Jobs.sync)
+    all = _blocking(Jobs.all)
+    job = _blocking(Jobs.job)
+    outcome = _blocking(Jobs.outcome)
+    ended = _blocking(Jobs.ended)
+    cancel = _blocking(Jobs.cancel)
+    leader = _blocking(Jobs.leader)
