@@ -7,12 +7,12 @@ import contextlib
 import errno
 import logging
 import random
-import time
 from collections.abc import Callable, Collection, Coroutine
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet
 
+from pyalluxio import retry
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Unavailable
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
-    from pyalluxio.client.read.block_folders import BlockFolders
     from pyalluxio.client.settings import Settings
     from pyalluxio.client.silent_workers import SilentWorkers
     from pyalluxio.conf import Configuration
@@ -46,6 +45,15 @@ class Unfinished(Protocol):
     async def abandon(self) -> None: ...
 
 
+class Part(Protocol):
+    """Something that all files of a file system share, and that has work to finish."""
+
+    async def close(self) -> None: ...
+
+
+P = TypeVar("P", bound=Part)
+
+
 class Context:
     """Shared by the readers and writers of one event loop."""
 
@@ -57,7 +65,7 @@ class Context:
         *,
         settings: Settings | None = None,
         only_workers: Collection[str] = (),
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = retry.now_s,
         chance: random.Random | None = None,
     ) -> None:
         """Take the parts.
@@ -72,7 +80,7 @@ class Context:
         self._settings_at: dict[str | None, Settings] = {None: settings} if settings else {}
         self._defaults_at: dict[str | None, Defaults] = {None: settings.defaults} if settings else {}
         self.clock = clock
-        self.chance = chance or random.Random()
+        self.chance = chance or retry.JITTER
         self.no_short_circuit: set[WorkerAddress] = set()
         self.only_streams: set[WorkerAddress] = set()  # workers without PutBlock and GetBlock
         self._worker_options = worker_options
@@ -84,34 +92,35 @@ class Context:
         self._cleanups: set[asyncio.Future[object]] = set()
         self.writers: WeakSet[Unfinished] = WeakSet()  # of unfinished files
         self._wait_reported_at_s: float | None = None
+        self._parts: dict[object, Part] = {}  # by what made them
+
+    def shared(self, make: Callable[[Context], P]) -> P:
+        """Return the part that a function makes. It is made at its first use, and closed with this context."""
+        part = self._parts.get(make)
+        if part is None:
+            part = self._parts[make] = make(self)
+        return cast("P", part)
 
     @cached_property
     def moved(self) -> MovedBytes:
         """What is counted of reads and writes that go past the workers."""
         from pyalluxio.client.moved_bytes import MovedBytes
 
-        return MovedBytes(self.master, self._configuration)
-
-    @cached_property
-    def folders(self) -> BlockFolders:
-        """Where workers on this host have their blocks."""
-        from pyalluxio.client.read.block_folders import BlockFolders
-
-        return BlockFolders(self.channel, self.moved.read, self.clock)
+        return self.shared(lambda _: MovedBytes(self.master, self._configuration))
 
     @cached_property
     def renewals(self) -> Renewals:
         """What shows the master that writers of temporary files live."""
         from pyalluxio.client.masters.renewals import Renewals
 
-        return Renewals(self.master)
+        return self.shared(lambda _: Renewals(self.master))
 
     @cached_property
     def silent(self) -> SilentWorkers:
         """The workers that do not answer, and the steps that wait for them."""
         from pyalluxio.client.silent_workers import SilentWorkers
 
-        return SilentWorkers(self, self._worker_options)
+        return self.shared(lambda _: SilentWorkers(self, self._worker_options))
 
     @property
     def settings(self) -> Settings:
@@ -229,14 +238,8 @@ class Context:
             _, pending = await asyncio.wait(self._background, timeout=BACKGROUND_GRACE_S)
             for task in pending:
                 task.cancel()
-        if "renewals" in self.__dict__:
-            await self.renewals.close()
-        if "silent" in self.__dict__:
-            await self.silent.close()
-        if "folders" in self.__dict__:
-            await self.folders.close()
-        if "moved" in self.__dict__:
-            await self.moved.close()
+        for part in list(reversed(self._parts.values())):  # a part may use those that were made before it
+            await part.close()
         with contextlib.suppress(AlluxioError):
             await asyncio.gather(*(channel.close(waits=True) for channel in self._channels.values()))
         self._channels.clear()

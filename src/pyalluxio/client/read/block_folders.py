@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.read.block_reader import WORKER, LocalBlockReader
@@ -22,8 +21,8 @@ from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, WorkerAddress
-    from pyalluxio.wire.channel import Channel
 
 # A worker may be restarted with other folders, and leave its blocks in the old ones.
 KNOWN_FOR_S = 60.0
@@ -37,19 +36,10 @@ UNREPORTED_MAX = 20_000
 class BlockFolders:
     """The folders that one client knows; used on its event loop."""
 
-    def __init__(
-        self,
-        channel: Callable[[WorkerAddress], Channel],
-        count: Callable[[int], None],
-        clock: Callable[[], float],
-    ) -> None:
-        """Start without any.
-
-        count  is called for each block with the number of bytes that were read
-        """
-        self._channel = channel
-        self._count = count
-        self._clock = clock
+    def __init__(self, context: Context) -> None:
+        self._channel = context.channel
+        self._count = context.moved.read
+        self._clock = context.clock
         self._known: dict[WorkerAddress, dict[str, float]] = {}  # by folder, until when
         self._unreported: dict[WorkerAddress, set[int]] = {}
         self._open_bytes = 0

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from pyalluxio.client.policy import Source, SourceKind
+from pyalluxio.client.read.block_folders import BlockFolders
 from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, RemoteBlockReader, get_block
 from pyalluxio.errors import AlluxioError, InvariantViolated, Status, Unimplemented
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
@@ -214,7 +215,7 @@ class OpenBlockFiles:
     def open_now(self, block: BlockInfo) -> bool:
         """Open a block in a known folder of any worker that has it, without a call; return whether that worked."""
         for location in () if self._promote else block.locations:
-            file = self._context.folders.open(location.address, block)
+            file = self._context.shared(BlockFolders).open(location.address, block)
             if file is not None:
                 self.by_offset[block.offset] = file
                 return True
@@ -229,7 +230,7 @@ class OpenBlockFiles:
         if is_brief:
             turns = self._turns[block.block_id] = self._turns.get(block.block_id, 0) + 1
             is_brief = turns % TURNS_MAX != 0
-        file = None if self._promote else self._context.folders.open(worker, block, is_brief=is_brief)
+        file = None if self._promote else self._context.shared(BlockFolders).open(worker, block, is_brief=is_brief)
         if file is None:
             file, is_brief = await self._ask_for(worker, block, watch), False
         await self._keep(file, block, is_brief=is_brief)
@@ -237,7 +238,7 @@ class OpenBlockFiles:
 
     async def _ask_for(self, worker: WorkerAddress, block: BlockInfo, watch: Watch) -> LocalBlockReader:
         context = self._context
-        learn = partial(context.folders.learn, worker)
+        learn = partial(context.shared(BlockFolders).learn, worker)
         try:
             with watch():
                 file = await LocalBlockReader.open(
