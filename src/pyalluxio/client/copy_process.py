@@ -153,7 +153,7 @@ async def _read(pipe: asyncio.StreamReader) -> bytes | None:
 
 async def serve() -> None:
     """Carry out the orders on standard input until it ends."""
-    from pyalluxio.client.copy.copy_requests import Copies
+    from pyalluxio.client.copy_requests import Copies
 
     loop = asyncio.get_running_loop()
     orders = asyncio.StreamReader()
