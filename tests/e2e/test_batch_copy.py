@@ -1,4 +1,4 @@
-"""What a worker does with a batch of a job that copies or moves files, against a real master and worker."""
+"""Batches of jobs that copy or move, and moves through every interface, against a real master and worker."""
 
 from __future__ import annotations
 
@@ -6,13 +6,20 @@ import asyncio
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
 
 import pytest
 
+from pyalluxio.cli.main import run as run_program
+from pyalluxio.client.copy import moving
 from pyalluxio.client.copy.batch_copy import MARK, Batch, Failed, Order, Wanted
-from pyalluxio.client.copy.copying import take_over
+from pyalluxio.client.copy.copying import copy_permissions
+from pyalluxio.client.copy.file_copy import ClusterFile
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.errors import NotFound, Status
+from pyalluxio.client.path_calls import PathCalls
+from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, Status
+from pyalluxio.fsspec import AlluxioFileSystem
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 
@@ -139,7 +146,7 @@ async def test_copies_take_over_an_owner_outside_the_group(served: Cluster) -> N
             await files.write_bytes(f"/owned/{name}", b"", recursive=True, write_type="MUST_CACHE")
         await files.set_attribute("/owned/old", owner="ann")
         await files.set_attribute("/owned/old", group="staff")
-        await take_over(files, "/owned/new", await files.get_status("/owned/old"))
+        await copy_permissions(files, "/owned/new", await files.get_status("/owned/old"))
         copy = await files.get_status("/owned/new")
         assert (copy.owner, copy.group) == ("ann", "staff")
 
@@ -194,3 +201,132 @@ def test_the_mark_is_not_one_of_the_masters() -> None:
     from pyalluxio.master.state.intents import OWN_PREFIXES
 
     assert not MARK.startswith(OWN_PREFIXES)
+
+
+# --- moves through every interface ---------------------------------------------------------------------------------
+
+# Moves a directory with one file, `f`, and returns the errors as text. The default write type only caches.
+Move = Callable[[Cluster, str, str], Awaitable[str]]
+ONLY_CACHES = {"alluxio.user.file.writetype.default": "MUST_CACHE"}
+
+
+@pytest.fixture(params=["fs mv", "job", "fsspec"])
+def move(request: pytest.FixtureRequest, capsys: pytest.CaptureFixture[str]) -> Move:
+    async def by_command(served: Cluster, source: str, target: str) -> str:
+        properties = [f"-D{name}={value}" for name, value in (served.client | ONLY_CACHES).items()]
+        code = await asyncio.to_thread(run_program, ["fs", *properties, "mv", "--thread", "2", source, target])
+        errors = capsys.readouterr().err
+        assert bool(code) == bool(errors)
+        return errors
+
+    async def by_job(served: Cluster, source: str, target: str) -> str:
+        steps = one(f"{source}/f", f"{target}/f"), one(source, target, is_last=True)
+        async with await AsyncFileSystem.connect(properties=served.client | ONLY_CACHES) as files:
+            return "".join([failed.reason for step in steps for failed in await Batch(files, MOVE).copy([step])])
+
+    async def by_fsspec(served: Cluster, source: str, target: str) -> str:
+        fs = AlluxioFileSystem(properties=served.client | ONLY_CACHES, asynchronous=True, skip_instance_cache=True)
+        try:
+            await fs._mv(source, target)
+        except AlluxioError as error:
+            return str(error)
+        finally:
+            await (await fs.client()).close()
+        return ""
+
+    return {"fs mv": by_command, "job": by_job, "fsspec": by_fsspec}[request.param]
+
+
+class Trip:
+    """A stored directory with one file, and its place on the other mount point."""
+
+    def __init__(self, served: Cluster, name: str) -> None:
+        self.source, self.target = f"/{name}", f"/archive/{name}"
+        self.stored: Path = served.ufs / name / "f"
+        self.stored_copy: Path = served.folder / "archive" / name / "f"
+
+
+@pytest.fixture
+async def trip(served: Cluster, tmp_path: Path) -> Trip:
+    trip = Trip(served, tmp_path.name)
+    async with client(served) as files:
+        options = {"write_type": "CACHE_THROUGH", "recursive": True, "mode": 0o440, "xattr": {"tag": b"1"}}
+        await files.write_bytes(f"{trip.source}/f", b"old", **options)
+    return trip
+
+
+async def test_what_was_stored_is_stored_after_a_move(served: Cluster, trip: Trip, move: Move) -> None:
+    """Whatever the default write type is; an empty directory would otherwise vanish from the under storage."""
+    async with client(served) as files:
+        await files.create_directory(f"{trip.source}/empty", write_type="CACHE_THROUGH")
+        assert await move(served, trip.source, trip.target) == ""
+        moved = await files.get_status(f"{trip.target}/f")
+        assert not await files.exists(trip.source)
+    assert (moved.mode, moved.xattr["tag"]) == (0o440, b"1")
+    assert trip.stored_copy.read_bytes() == b"old"
+    assert (trip.stored_copy.parent / "empty").is_dir()
+    assert not trip.stored.parent.exists()
+
+
+@pytest.mark.parametrize(
+    ("change", "reason", "kept"),
+    [
+        pytest.param("source", "was changed while it was being moved", b"newer", id="source replaced"),
+        pytest.param("stored source", "was changed while it was being moved", b"newer", id="source rewritten outside"),
+        pytest.param("stored copy", "Both were kept", b"old", id="copy deleted outside"),
+        pytest.param("source, late", "another file has replaced it", b"newer", id="source replaced after the check"),
+    ],
+)
+async def test_a_change_during_a_move_keeps_the_source(
+    served: Cluster, trip: Trip, move: Move, change: str, reason: str, kept: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The copy has the old version, or is gone: deleting the source would lose the only one of its kind."""
+    owner, name = (PathCalls, "delete") if change == "source, late" else (moving, "delete_source")
+    step = getattr(owner, name)
+
+    async def after_a_change(files: PathCalls, *arguments: Any, **options: Any) -> None:
+        monkeypatch.setattr(owner, name, step)
+        if change == "stored copy":
+            trip.stored_copy.unlink()
+        elif change == "stored source":
+            trip.stored.unlink()
+            trip.stored.write_bytes(b"newer")
+        else:
+            await files.write_bytes(f"{trip.source}/f", b"newer", overwrite=True, write_type="CACHE_THROUGH")
+        await step(files, *arguments, **options)
+
+    monkeypatch.setattr(owner, name, after_a_change)
+    assert reason in await move(served, trip.source, trip.target)
+    assert trip.stored.read_bytes() == kept
+
+
+async def test_a_stored_source_stays_if_its_copy_is_only_cached(
+    served: Cluster, trip: Trip, move: Move, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The check does not rely on the write type that the mover asked for."""
+    monkeypatch.setattr(moving, "_write_type", lambda fs, path: "MUST_CACHE")
+    assert "is not in the under storage yet" in await move(served, trip.source, trip.target)
+    assert trip.stored.read_bytes() == b"old"
+
+
+async def test_a_failed_copy_keeps_the_source_and_leaves_no_file(
+    served: Cluster, trip: Trip, move: Move, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def cut_short(_: ClusterFile) -> AsyncIterator[bytes]:
+        yield b"o"
+        raise PermissionDenied("The storage refuses the rest.")
+
+    monkeypatch.setattr(ClusterFile, "pieces", cut_short)
+    assert "The storage refuses the rest." in await move(served, trip.source, trip.target)
+    assert trip.stored.read_bytes() == b"old"
+    async with client(served) as files:
+        assert await names_below(files, trip.target) == []
+
+
+async def test_fsspec_moves_a_file_over_one_on_another_mount_point(served: Cluster, trip: Trip) -> None:
+    """Programs publish a result by `mv`, and do not know where the mount points are."""
+    fs = AlluxioFileSystem(properties=served.client, asynchronous=True, skip_instance_cache=True)
+    async with await fs.client() as files:
+        await files.write_bytes(f"{trip.target}/f", b"earlier", recursive=True, write_type="CACHE_THROUGH")
+        await fs._mv(f"{trip.source}/f", f"{trip.target}/f")
+    assert (trip.stored_copy.read_bytes(), trip.stored.exists()) == (b"old", False)

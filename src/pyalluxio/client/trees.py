@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING, Any
 from pyalluxio import path as paths
 from pyalluxio.client.copy.copy_items import Items
 from pyalluxio.client.copy.copy_plan import Plan
-from pyalluxio.client.copy.copying import Advance, Copier
+from pyalluxio.client.copy.copying import Copier
+from pyalluxio.client.copy.file_copy import Advance
 from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound, PermissionDenied
 
 if TYPE_CHECKING:

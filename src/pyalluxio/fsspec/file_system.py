@@ -17,6 +17,7 @@ import os
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from datetime import UTC, datetime
+from functools import partial
 from glob import has_magic
 from itertools import groupby
 from pathlib import Path
@@ -29,10 +30,11 @@ from fsspec.utils import isfilelike, stringify_path
 from pyalluxio import path as paths
 from pyalluxio.client import local_calls
 from pyalluxio.client.blocking.new_text import NewText
+from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local
+from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
     AlreadyExists,
     DirectoryNotEmpty,
@@ -52,7 +54,6 @@ from pyalluxio.fsspec.clients import Clients
 from pyalluxio.fsspec.compressed_writer import compressed
 from pyalluxio.fsspec.details import Details, details_of, version_of
 from pyalluxio.fsspec.file import AlluxioFile, PendingFile
-from pyalluxio.fsspec.local_target import local_target
 from pyalluxio.fsspec.urls import locate
 
 if TYPE_CHECKING:
@@ -373,7 +374,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return sorted(found)
 
     async def _mv(self, path1: Any, path2: Any, recursive: bool = True, maxdepth: int | None = None, **_: Any) -> None:
-        """Rename files and directories; a file that exists at the target is replaced."""
+        """Rename files and directories, or move them to another mount point; a file at the target is replaced."""
         if isinstance(path1, list) and isinstance(path2, list):
             pairs = list(zip(self._strip_protocol(path1), self._strip_protocol(path2), strict=True))
         else:
@@ -407,7 +408,9 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             await local_calls.replace(client, await client.get_status(path1), path2)
         except InvalidArgument:
             await self._info(path1)  # raises NotDirectory if that is the reason
-            raise
+            if not await is_other_mount(client, path1, path2):
+                raise
+            await Mover(client, None, CHUNK_BYTES, overwrite=True).move(path1, path2)
         except NotFound:
             if not await self._exists(path1):
                 raise
@@ -546,14 +549,9 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         if await self._isdir(path1):
             await self._makedirs(path2, exist_ok=True)
             return
-
-        async def fill(writer: AsyncFileWriter) -> None:
-            async with await self.open_reader(path1) as file:
-                writer.expect(file.length)
-                async for piece in file.chunks():
-                    await writer.write(piece)
-
-        await self._write(path2, fill, **options)
+        async with await self.open_reader(path1) as reader:
+            source = ClusterFile(reader, CHUNK_BYTES)
+            await copy_to_cluster(await self.client(), source, path2, **{"overwrite": True, **options})
 
     async def _put_file(
         self, lpath: str, rpath: str, mode: str = "overwrite", callback: Callback = DEFAULT_CALLBACK, **options: Any
@@ -562,25 +560,15 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         if await asyncio.to_thread(local.is_dir):
             await self._makedirs(rpath, exist_ok=True)
             return
-
-        async def fill(writer: AsyncFileWriter) -> None:
-            with await asyncio.to_thread(local.open, "rb") as file:
-                size = os.fstat(file.fileno()).st_size
-                writer.expect(size)
-                callback.set_size(size)
-                callback.absolute_update(0)  # a file is sent again if a worker fails
-                while piece := await asyncio.to_thread(file.read, CHUNK_BYTES):
-                    await writer.write(piece)
-                    callback.relative_update(len(piece))
-
-        options.setdefault("expected_bytes", (await asyncio.to_thread(local.stat)).st_size)
-        write = self._write_pending if self._is_in_transaction() else self._write
-        await write(self._strip_protocol(rpath), fill, overwrite=mode != "create", **options)
-
-    async def _write(self, path: str, fill: Callable[[AsyncFileWriter], Awaitable[None]], **options: Any) -> None:
-        """Create a file that `fill` writes; it is called again if a worker fails."""
-        options = {"recursive": True, "overwrite": True, **options}
-        await write_whole(await self.client(), await self.open_writer(path, **options), fill, **options)
+        rpath, options = self._strip_protocol(rpath), {**options, "overwrite": mode != "create"}
+        with await open_local(local, CHUNK_BYTES, callback.relative_update) as source:
+            callback.set_size(source.size_bytes)
+            callback.absolute_update(0)
+            if self._is_in_transaction():
+                options.setdefault("expected_bytes", source.size_bytes)
+                await self._write_pending(rpath, lambda writer: source.copy_to(writer.write), **options)
+            else:
+                await copy_to_cluster(await self.client(), source, rpath, **options)
 
     def _is_in_transaction(self) -> bool:
         """Return whether a write joins a transaction. That ends by a synchronous call, so only those can."""
@@ -602,18 +590,20 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             await writer.close()
 
     async def _get_file(self, rpath: str, lpath: Any, callback: Callback = DEFAULT_CALLBACK, **options: Any) -> None:
-        rpath = self._strip_protocol(rpath)
-        if isfilelike(lpath):
-            async with await self.open_reader(rpath, **options) as file:
-                await _copy_to(lpath, file, callback)
-            return
         try:
-            opened = await self.open_reader(rpath, **options)
+            opened = await self.open_reader(self._strip_protocol(rpath), **options)
         except IsDirectory:
+            if isfilelike(lpath):
+                raise
             await asyncio.to_thread(os.makedirs, lpath, exist_ok=True)
             return
-        async with opened as file, local_target(Path(lpath)) as out:
-            await _copy_to(out, file, callback)
+        async with opened as reader:
+            source = ClusterFile(reader, CHUNK_BYTES, callback.relative_update)
+            callback.set_size(source.size_bytes)
+            if isfilelike(lpath):
+                await source.copy_to(partial(asyncio.to_thread, lpath.write))
+            else:
+                await copy_to_local(source, Path(lpath), follows_links=True)
 
     async def _batch(
         self, works: list[Any], batch_size: int | None = None, *, return_exceptions: bool = False
@@ -676,13 +666,6 @@ def _omit(error: OSError) -> None:
     """Let a walk leave out a directory. fsspec would do that after a timeout, too, and its files would seem deleted."""
     if not isinstance(error, _NOT_LISTABLE):
         raise error
-
-
-async def _copy_to(out: Any, file: AsyncFileReader, callback: Callback) -> None:
-    callback.set_size(file.length)
-    async for piece in file.chunks():
-        await asyncio.to_thread(out.write, piece)
-        callback.relative_update(len(piece))
 
 
 async def _range(file: AsyncFileReader, start: int | None, end: int | None, *, is_alone: bool) -> bytes:

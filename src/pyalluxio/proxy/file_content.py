@@ -5,39 +5,22 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 
+from pyalluxio.client.copy.file_copy import ClusterRange
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has_other_content
 from pyalluxio.proxy.exchange import Exchange
 
 PIECE_BYTES = 2 << 20
-# Up to this length, a range is requested exactly. For a longer one, workers read ahead to the end of each block.
-EXACT_BYTES_MAX = 16 << 20
 
 
-async def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> AsyncGenerator[bytes, None]:
-    """Yield the bytes from `start` to `end` of a file that the user may read.
-
-    Raises:   FileReplaced: they would be those of another version.
-    """
-    if start >= end:
-        return
-    async with await fs.open_file(status.path, status=status, is_checked=True) as reader:
-        if len(status.blocks) == 1:
-            reader.open_now()
-        is_exact = end - start <= EXACT_BYTES_MAX and end < status.length
-        reader.seek(start)
-        for at in range(start, end, PIECE_BYTES):
-            size = min(PIECE_BYTES, end - at)
-            data = await (reader.pread(at, size) if is_exact else reader.read(size))
-            _require_same(status, reader)
-            yield data
+def source(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> ClusterRange:
+    """Return the bytes from `start` to `end` of a file that the user may read, as the source of a copy."""
+    return ClusterRange(fs, status, start, end, PIECE_BYTES)
 
 
-def _require_same(status: FileInfo, reader: AsyncFileReader) -> None:
-    """A reader that has returned nothing yet goes on with a new version by itself."""
-    if reader.version is not status and has_other_content(status, reader.version):
-        raise FileReplaced(status, reader.version)
+def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> AsyncGenerator[bytes, None]:
+    """Yield these bytes. Raises FileReplaced if they would be those of another version."""
+    return source(fs, status, start, end).pieces()
 
 
 async def send(

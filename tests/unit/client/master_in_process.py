@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.context import Context
+from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo, file_info
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.leader import LeaderFinder
@@ -57,18 +58,12 @@ class _Reader(SimpleNamespace):
         return
 
 
-async def copy_content(
-    fs: Files,
-    reader: Any,
-    target: str,
-    _: int,
-    advance: Callable[[float], None],
-    before_end: Callable[[], Awaitable[None]] | None = None,
-    **wanted: Any,
-) -> None:
+async def copy_to_cluster(
+    fs: Files, source: Source, target: str, before_end: Callable[[], Awaitable[None]] | None = None, **wanted: Any
+) -> int:
     """Take the place of the function that reads and writes through workers."""
-    master, defaults, length = cast(_Client, fs._master), fs.defaults, reader.version.length
-    options = request_options.create_file(defaults, **wanted)
+    master, defaults, length = cast(_Client, fs._master), fs.defaults, source.size_bytes
+    options = request_options.create_file(defaults, recursive=True, **wanted)
     created, *_ = await master.create_file(target, options)
     await storage_of(created.ufs_path).put(plain(created.ufs_path), bytes(length))
     if before_end is not None:
@@ -77,4 +72,4 @@ async def copy_content(
     await master.complete_file(created.path, completion)
     if created.path != target:
         await master.rename(created.path, target, replace_file(options))
-    advance(length)
+    return created.file_id

@@ -7,12 +7,11 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.copy import batch_copy, copying
+from pyalluxio.client.copy import batch_copy, file_copy
 from pyalluxio.client.copy.batch_copy import Batch, Failed, Order, Wanted
-from pyalluxio.client.copy.moving import move
-from pyalluxio.errors import Aborted, FailedPrecondition, Status
+from pyalluxio.errors import Aborted, Status
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from tests.unit.client.master_in_process import Files, copy_content
+from tests.unit.client.master_in_process import Files, copy_to_cluster
 from tests.unit.client.small_cluster import BLOCK, CHUNK, small_cluster
 from tests.unit.master.master_harness import DAY_MS, Disk, Harness
 
@@ -22,7 +21,7 @@ COPY, MOVE = Order("job-1", overwrites=True), Order("job-2", overwrites=True, mo
 @pytest.fixture
 async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Harness]:
     """A master with a second mount, /archive."""
-    monkeypatch.setattr(batch_copy, "copy_content", copy_content)
+    monkeypatch.setattr(batch_copy, "copy_to_cluster", copy_to_cluster)
     async with Disk().master() as cluster:
         await cluster.new_mount("/archive")
         yield cluster
@@ -144,16 +143,16 @@ async def test_a_late_attempt_does_not_replace_newer_files(
         *rest, before_end = arguments
 
         async def later() -> None:
-            monkeypatch.setattr(batch_copy, "copy_content", copy_content)
+            monkeypatch.setattr(batch_copy, "copy_to_cluster", copy_to_cluster)
             assert await carry_out(cluster, order, file("/a/f", "/archive/f")) == []
             new = await cluster.create("/archive/f", overwrite=True)
             await cluster.complete("/archive/f")
             new_ids.append(new.fileId)
             await before_end()
 
-        await copy_content(*rest, later, **wanted)
+        await copy_to_cluster(*rest, later, **wanted)
 
-    monkeypatch.setattr(batch_copy, "copy_content", slowly)
+    monkeypatch.setattr(batch_copy, "copy_to_cluster", slowly)
     (failed,) = await carry_out(cluster, order, file("/a/f", "/archive/f"))
     assert (failed.status, failed.is_retryable) == (Status.ABORTED, True)
     assert [(await cluster.status("/archive/f")).fileId] == new_ids
@@ -170,37 +169,16 @@ async def test_a_mixture_of_two_versions_never_gets_the_path(
     old = await cluster.status("/archive/f")
 
     async def while_it_changes(*arguments: Any, **wanted: Any) -> None:
-        monkeypatch.setattr(batch_copy, "copy_content", copy_content)
+        monkeypatch.setattr(batch_copy, "copy_to_cluster", copy_to_cluster)
         await cluster.ufs.put("/data/a/f", b"a newer version")
-        await copy_content(*arguments, **wanted)
+        await copy_to_cluster(*arguments, **wanted)
 
-    monkeypatch.setattr(batch_copy, "copy_content", while_it_changes)
+    monkeypatch.setattr(batch_copy, "copy_to_cluster", while_it_changes)
     (failed,) = await carry_out(cluster, order, file("/a/f", "/archive/f"))
     assert (failed.status, failed.is_retryable) == (Status.ABORTED, True)
     assert (await cluster.status("/archive/f")).fileId == old.fileId
     assert await carry_out(cluster, order, file("/a/f", "/archive/f")) == []
     assert (await cluster.status("/archive/f")).length == len(b"a newer version")
-
-
-# --- `fs mv` to another mount point --------------------------------------------------------------------------------
-
-
-async def test_a_file_that_changes_in_the_storage_while_it_is_copied_stays(
-    cluster: Harness, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Its new version was deleted, and only the copy of the old one remained."""
-    await cluster.through_file("/a/f")
-
-    async def then_changed(*arguments: Any, **wanted: Any) -> None:
-        await copy_content(*arguments, **wanted)
-        await cluster.ufs.put("/data/a/f", b"a newer version")
-
-    monkeypatch.setattr(copying, "copy_content", then_changed)
-    files = Files(cluster)
-    copier = copying.Copier(files, 1, preserve=True, write_type="CACHE_THROUGH")
-    with pytest.raises(FailedPrecondition, match="/a/f appeared"):
-        await move(files, "/a", "/archive/a", copier)
-    assert await cluster.ufs.read("/data/a/f", 0, 99) == b"a newer version"
 
 
 # --- content -------------------------------------------------------------------------------------------------------
@@ -215,9 +193,9 @@ async def test_a_copy_that_is_refused_at_the_end_leaves_nothing(length: int) -> 
         files = small.fs
         await files.write_bytes("/f", bytes(length), write_type="MUST_CACHE")
         async with await files.open_file("/f") as reader:
-            arguments = files, reader, "/copy", CHUNK, lambda _: None
+            arguments = files, file_copy.ClusterFile(reader, CHUNK), "/copy"
             with pytest.raises(Aborted):
-                await copying.copy_content(*arguments, refuse, write_type="MUST_CACHE")
+                await file_copy.copy_to_cluster(*arguments, refuse, write_type="MUST_CACHE")
             assert not await files.exists("/copy")
-            await copying.copy_content(*arguments, write_type="MUST_CACHE")
+            await file_copy.copy_to_cluster(*arguments, write_type="MUST_CACHE")
         assert await files.read_bytes("/copy") == bytes(length)

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.copy.copy_items import Item, Items
-from pyalluxio.client.copy.copying import Advance, Copier
+from pyalluxio.client.copy.copying import Copier
+from pyalluxio.client.copy.file_copy import Advance
 
 NO_CLUSTER: Any = None
 

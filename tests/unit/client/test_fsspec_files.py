@@ -9,11 +9,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from fsspec.callbacks import Callback
 
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
-from pyalluxio.fsspec.local_target import local_target
 from tests.unit.client.small_cluster import SmallCluster, small_cluster
 
 OLD, NEW = b"old" * 100, b"new" * 200
@@ -121,5 +121,12 @@ async def test_a_download_keeps_links_permissions_and_pipes(tmp_path: Path) -> N
 
 async def test_a_private_file_is_private_while_it_is_downloaded(tmp_path: Path) -> None:
     (tmp_path / "private").touch(0o600)
-    async with local_target(tmp_path / "private") as out:
-        assert os.fstat(out.fileno()).st_mode & 0o777 == 0o600
+    modes: list[int] = []
+
+    class Watching(Callback):  # type: ignore[misc]
+        def relative_update(self, inc: int = 1) -> None:
+            modes.extend(file.stat().st_mode & 0o777 for file in tmp_path.iterdir())
+
+    async with one_file(OLD) as (_, fs):
+        await asyncio.to_thread(fs.get_file, "/f", str(tmp_path / "private"), Watching())
+    assert modes == [0o600, 0o600]

@@ -74,19 +74,10 @@ def mv(invocation: Invocation, words: tuple[str, ...], threads: int | None, form
     async def work(fs: AsyncFileSystem) -> None:
         if threads is not None:
             from pyalluxio.cli.fs.copy_output import progress, report_of
-            from pyalluxio.client.copy import moving
-            from pyalluxio.client.copy.copying import Copier
+            from pyalluxio.client.copy.moving import Mover, is_other_mount
 
-            if await moving.is_other_mount(fs, source, target):
-                copier = Copier(
-                    fs,
-                    threads,
-                    preserve=True,
-                    write_type="CACHE_THROUGH",
-                    report=report_of(form),
-                    progress=progress,
-                )
-                await moving.move(fs, source, target, copier)
+            if await is_other_mount(fs, source, target):
+                await Mover(fs, threads, report=report_of(form), progress=progress).move(source, target)
                 done("Moved")
                 return
         await fs.rename(source, target)

@@ -4,37 +4,38 @@ A copy is written under a hidden name and carries the mark of its job, with the 
 either the whole copy or nothing new, and a repeated attempt recognises what an earlier one has done, although its
 worker or its master died before they could report it.
 
-A move deletes a source only if its copy is complete and in the under storage, and if the source is still the version
-that was copied.
+The steps of a move, and the check before a source is deleted, are those of `moving`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pyalluxio import path as paths
-from pyalluxio.client.copy.copying import Advance, copy_content, take_over
-from pyalluxio.client.copy.moving import delete_directories
+from pyalluxio.client.copy import moving
+from pyalluxio.client.copy.copy_items import Item
+from pyalluxio.client.copy.copying import copy_permissions, status_or_none
+from pyalluxio.client.copy.file_copy import Advance, ClusterFile, copy_to_cluster, no_progress
+from pyalluxio.client.read.file_reader import has_other_content
 from pyalluxio.errors import (
     Aborted,
     AlluxioError,
     AlreadyExists,
-    FailedPrecondition,
     FileDoesNotExist,
     FileIncomplete,
     InvariantViolated,
     NotFound,
     Status,
 )
+from pyalluxio.retry import TRANSIENT, is_retryable
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
+    from pyalluxio.client.read.file_reader import AsyncFileReader
 
 log = logging.getLogger(__name__)
 
@@ -43,9 +44,7 @@ FILES_AT_ONCE = 4
 BUFFER_BYTES = 4 << 20
 MARK = "pyalluxio.copied-by"
 # The storage may be unavailable for a while, a worker may not know a new mount yet, and the source may be changing.
-RETRYABLE = frozenset(
-    {Status.UNAVAILABLE, Status.RESOURCE_EXHAUSTED, Status.DEADLINE_EXCEEDED, Status.CANCELLED, Status.ABORTED}
-)
+RETRYABLE = TRANSIENT | {Status.ABORTED}
 
 
 class Order(NamedTuple):
@@ -79,15 +78,11 @@ class Failed(NamedTuple):
     is_retryable: bool
 
 
-def _ignore(_: float) -> None:
-    """Count nothing."""
-
-
 class Batch:
     """Copies files of one job, a few at a time."""
 
     def __init__(
-        self, fs: AsyncFileSystem, order: Order, places: asyncio.Semaphore | None = None, advance: Advance = _ignore
+        self, fs: PathCalls, order: Order, places: asyncio.Semaphore | None = None, advance: Advance = no_progress
     ) -> None:
         """Take the file system of the job's user.
 
@@ -119,13 +114,13 @@ class Batch:
     async def _try(self, file: Wanted) -> Failed | None:
         try:
             if file.is_last:
-                await self._delete_directories(file)
+                await moving.finish_directories(self._fs, file.source, file.target, new_since_ms=self._order.began_ms)
             elif file.is_directory:
                 await self._make_directory(file)
             else:
                 await self._copy_file(file)
         except AlluxioError as error:
-            return Failed(file.key, error.status, str(error), error.status in RETRYABLE)
+            return Failed(file.key, error.status, str(error), is_retryable(error, RETRYABLE))
         except InvariantViolated:
             raise
         except Exception as error:
@@ -148,9 +143,10 @@ class Batch:
             source = reader.version
             copy = await self._status(file.target) if self._order.overwrites else None
             if not self._is_ours(copy):
-                wanted, check = self._wanted(file, source), partial(self._check_again, file, source, copy)
+                content = ClusterFile(reader, BUFFER_BYTES, self._advance)
+                check = partial(self._check_again, file, source, reader, copy)
                 try:
-                    await copy_content(self._fs, reader, file.target, BUFFER_BYTES, self._advance, check, **wanted)
+                    await copy_to_cluster(self._fs, content, file.target, check, **self._options(file, source))
                 except AlreadyExists:
                     copy = await self._status(file.target)
                     if not self._is_ours(copy):
@@ -158,11 +154,14 @@ class Batch:
         if self._order.moves:
             await self._complete_move(file, source)
 
-    async def _check_again(self, file: Wanted, source: FileInfo, replaced: FileInfo | None) -> None:
+    async def _check_again(
+        self, file: Wanted, source: FileInfo, reader: AsyncFileReader, replaced: FileInfo | None
+    ) -> None:
         """Check both paths before the copy gets its own.
 
         An attempt that its master has given up must not replace what was written after the job. And a file that another
-        program replaces in the storage may have been read in part before, and in part after that.
+        program replaces in the storage may have been read in part before, and in part after that. The copy must
+        also contain the version that its mark names, and not a newer one that the reader has found.
 
         Raises:   Aborted: another attempt may succeed.
         """
@@ -170,25 +169,20 @@ class Batch:
             now = await self._status(file.target)
             if now is not None and (replaced is None or now.file_id != replaced.file_id):
                 raise Aborted(f"{file.target} was written by another client while {file.source} was copied there.")
+        latest: FileInfo | None = reader.version
         if source.is_persisted and source.length > BUFFER_BYTES:
-            now = await self._status(file.source, sync_interval_ms=0)
-            if now is None or self._mark(now) != self._mark(source):
-                raise Aborted(f"{file.source} was changed while it was being copied.")
+            latest = await self._status(file.source, sync_interval_ms=0)
+        if latest is None or has_other_content(source, latest):
+            raise Aborted(f"{file.source} was changed while it was being copied.")
 
-    def _wanted(self, file: Wanted, source: FileInfo) -> dict[str, Any]:
+    def _options(self, file: Wanted, source: FileInfo) -> dict[str, Any]:
         """Return the options of the new file."""
-        wanted: dict[str, Any] = {
-            "recursive": True,
-            "hidden": True,
-            "overwrite": self._order.overwrites,
-            "xattr": {MARK: self._mark(source)},
-            "write_type": _write_type(self._fs, file.target, moves=self._order.moves),
-        }
         if self._order.moves:
-            wanted["mode"] = source.mode
-            wanted["xattr"] = {**source.xattr, **wanted["xattr"]}
-            wanted["ttl_ms"], wanted["ttl_action"] = source.ttl_ms, source.ttl_action
-        return wanted
+            options = moving.file_options(self._fs, source, file.target)
+        else:
+            options = {"write_type": _write_type(self._fs, file.target), "xattr": {}}
+        options["xattr"][MARK] = self._mark(source)
+        return {**options, "hidden": True, "overwrite": self._order.overwrites}
 
     def _mark(self, source: FileInfo) -> bytes:
         version = f"{source.file_id}:{source.last_modification_time_ms}:{source.length}"
@@ -199,77 +193,34 @@ class Batch:
         return copy is not None and copy.xattr.get(MARK, b"").startswith(f"{self._order.job_id}:".encode())
 
     async def _status(self, path: str, sync_interval_ms: int | None = None) -> FileInfo | None:
-        try:
-            return await self._fs.get_status(path, sync_interval_ms=sync_interval_ms)
-        except NotFound:
-            return None
+        return await status_or_none(self._fs, path, sync_interval_ms)
 
     async def _complete_move(self, file: Wanted, source: FileInfo) -> None:
-        """Delete the source of a finished copy, unless either of them has changed."""
-        copy = await self._status(file.target)
-        if copy is None or copy.xattr.get(MARK) != self._mark(source) or copy.length != source.length:
-            raise FailedPrecondition(
-                f"{file.source} or its copy, {file.target}, was changed after the copy was made. Both were kept: "
-                "delete one of them."
-            )
-        if not copy.is_persisted:
-            raise Aborted(f"{file.target} is not in the under storage yet.")
-        await take_over(self._fs, file.target, source)
-        # The under storage may have a newer version of which the cluster does not know.
-        now = await self._status(file.source, sync_interval_ms=0)
-        if now is None:
-            return
-        if self._mark(now) != self._mark(source):
-            raise Aborted(f"{file.source} was changed while it was being moved.")
-        with contextlib.suppress(NotFound):  # another attempt may still be running
-            await self._fs.delete(file.source, file_id=source.file_id)
+        """Delete the source of a copy, which an earlier attempt may have made; its mark says of which version."""
+        copy, copy_id = await self._status(file.target), None
+        if copy is not None and copy.xattr.get(MARK) == self._mark(source):
+            copy_id = copy.file_id
+            await copy_permissions(self._fs, file.target, source)
+        await moving.delete_source(self._fs, Item(file.source, file.target, source.length, source, copy_id))
 
     # --- directories -----------------------------------------------------------------------------------------------
 
     async def _make_directory(self, file: Wanted) -> None:
-        wanted: dict[str, Any] = {"write_type": _write_type(self._fs, file.target, moves=self._order.moves)}
         if self._order.moves:
             source = await self._status(file.source)
-            # Its owner has to be able to write into it until everything is moved.
-            wanted["mode"] = 0o700 | (source.mode if source else 0)
+            await moving.make_directory(self._fs, file.source, file.target, source.mode if source else 0)
+            return
         try:
-            await self._fs.create_directory(file.target, recursive=True, allow_exists=True, **wanted)
+            write_type = _write_type(self._fs, file.target)
+            await self._fs.create_directory(file.target, recursive=True, allow_exists=True, write_type=write_type)
         except AlreadyExists:
             raise AlreadyExists(f"The directory {file.source} cannot be copied: {file.target} is a file.") from None
 
-    async def _delete_directories(self, file: Wanted) -> None:
-        """Delete the empty directories of a moved tree; their copies get their attributes."""
 
-        async def before(directory: FileInfo) -> None:
-            target = (
-                paths.join(file.target, below)
-                if (below := paths.relative(directory.path, file.source))
-                else file.target
-            )
-            copy = await self._status(target)
-            if copy is None:  # the directory appeared during the move
-                await self._make_directory(Wanted(file.key, directory.path, target, is_directory=True))
-            elif not copy.is_directory:
-                raise FailedPrecondition(f"{directory.path} was not moved: {target} is a file.")
-            elif copy.creation_time_ms < self._order.began_ms:
-                return
-            await take_over(self._fs, target, directory)
-
-        source = await self._status(file.source)
-        if source is None:
-            return
-        if not source.is_directory:
-            raise FailedPrecondition(f"{file.source} appeared while it was being moved, and was not moved.")
-        remaining = await delete_directories(self._fs, source, before)
-        if remaining:
-            raise FailedPrecondition(f"{remaining} appeared while its directory was being moved, and was not moved.")
-
-
-def _write_type(fs: AsyncFileSystem, path: str, *, moves: bool) -> str:
-    """Return the default write type of a path, or one that stores a file before it counts as copied.
+def _write_type(fs: PathCalls, path: str) -> str:
+    """Return the write type of a job's copy: the default of its path, but a file is stored before it counts as copied.
 
     With ASYNC_THROUGH, a worker that is lost later could take the only copy with it, and the job would not repeat it.
-    The source of a move is deleted, so its copy has to be stored whatever the default is.
     """
     default = fs.configuration.at_path(path).enum("alluxio.user.file.writetype.default")
-    return "CACHE_THROUGH" if default == "ASYNC_THROUGH" or (moves and default != "THROUGH") else default
+    return "CACHE_THROUGH" if default == "ASYNC_THROUGH" else default

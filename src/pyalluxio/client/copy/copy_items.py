@@ -6,8 +6,7 @@ import os
 import pickle
 import tempfile
 from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -16,17 +15,18 @@ if TYPE_CHECKING:
 IN_MEMORY_BYTES = 4 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class Item:
+class Item(NamedTuple):
     """One file to copy; a local side begins with file://.
 
-    status  of a source in the cluster, if the copy gets its attributes
+    status   of a source in the cluster, if the copy gets its attributes
+    copy_id  the file id of the copy, once a move has made it
     """
 
     source: str
     target: str
     length: int
     status: FileInfo | None = None
+    copy_id: int | None = None
 
 
 class Items:
@@ -43,7 +43,7 @@ class Items:
     def add(self, item: Item) -> int:
         """Append a file, not while the list is being read; return its place for `at`."""
         place = self._file.seek(0, os.SEEK_END)
-        pickle.dump((item.source, item.target, item.length, item.status), self._file, pickle.HIGHEST_PROTOCOL)
+        pickle.dump(tuple(item), self._file, pickle.HIGHEST_PROTOCOL)
         self.total_bytes += item.length
         self._count += 1
         return place

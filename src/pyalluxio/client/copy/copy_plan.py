@@ -22,10 +22,10 @@ from typing import TYPE_CHECKING
 
 from pyalluxio import path as paths
 from pyalluxio.client.copy.copy_items import Item, Items
-from pyalluxio.client.copy.copying import Copier, take_over
+from pyalluxio.client.copy.copying import Copier, copy_permissions, status_or_none
 from pyalluxio.client.copy.local_names import local_uri, readable, refused
 from pyalluxio.client.wildcards import WILDCARD, component_pattern, expand
-from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidArgument, InvalidPath, NotFound
+from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidArgument, InvalidPath
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -105,7 +105,7 @@ class Plan:
             is_one_file = len(found) == 1 and not stat.S_ISDIR(found[0].stat().st_mode)
         except FileNotFoundError:
             raise FileDoesNotExist(f"Source file {readable(found[0])} does not exist.") from None
-        existing = await self._status(target)
+        existing = await status_or_none(self._fs, target)
         if is_one_file:
             place = _within(target, found[0]) if existing is not None and existing.is_directory else target
             self._add(local_uri(found[0]), place, found[0].stat().st_size)
@@ -191,7 +191,7 @@ class Plan:
         Raises:  FileDoesNotExist: there is no source.  InvalidPath: the target is a file, and cannot take several.
         """
         by_name = self._is_pattern(paths.parse_own(source))
-        existing = await self._status(target)
+        existing = await status_or_none(self._fs, target)
         is_directory = existing is not None and existing.is_directory
         async for path in self._expand(source):
             if by_name and existing is not None and not is_directory:
@@ -229,13 +229,7 @@ class Plan:
         await self._fs.create_directory(path, recursive=True)
         self._report(f"Created directory: {path}")
         if self._preserve:
-            await take_over(self._fs, path, like)
-
-    async def _status(self, path: str) -> FileInfo | None:
-        try:
-            return await self._fs.get_status(path)
-        except NotFound:
-            return None
+            await copy_permissions(self._fs, path, like)
 
 
 def _matching(pattern: Path) -> list[Path]:

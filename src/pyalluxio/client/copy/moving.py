@@ -1,28 +1,43 @@
-"""Moving files to another mount point, where a rename is not possible: copy everything, then delete the source.
+"""The one mover, for another mount point, where a rename is not possible: copy a file, then delete its source.
 
-Nothing is deleted before all copies are complete and in the under storage. Then each file is deleted by itself, if it
-is still the one that was copied; what has appeared in the meantime stays.
+`check_deletable` alone decides whether a source may be deleted, and `delete_source` is the only code that deletes one.
+Files are deleted one by one and directories only when they are empty, so whatever appears during a move stays.
+
+`Mover` does all steps in this process, for `fs mv` and fsspec. A job does the same steps in batches (`batch_copy`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
-from pyalluxio.client.copy.copy_plan import Plan
-from pyalluxio.errors import AlluxioError, FailedPrecondition, FileAlreadyExists, InvalidPath, NotFound
+from pyalluxio.client.copy.copy_items import Item, Items
+from pyalluxio.client.copy.copying import Copier, copy_permissions, status_or_none
+from pyalluxio.client.copy.file_copy import Advance, ClusterFile, copy_to_cluster
+from pyalluxio.client.read.file_reader import has_other_content
+from pyalluxio.errors import (
+    Aborted,
+    AlluxioError,
+    AlreadyExists,
+    FailedPrecondition,
+    FileAlreadyExists,
+    InvalidPath,
+    NotFound,
+    from_status,
+    raise_all,
+)
 
 if TYPE_CHECKING:
-    from pyalluxio.client.copy.copy_items import Items
-    from pyalluxio.client.copy.copying import Copier
     from pyalluxio.client.file_info import FileInfo
-    from pyalluxio.client.file_system import AsyncFileSystem
+    from pyalluxio.client.path_calls import PathCalls
 
 
-async def is_other_mount(fs: AsyncFileSystem, source: str, target: str) -> bool:
+async def is_other_mount(fs: PathCalls, source: str, target: str) -> bool:
     """Return whether two paths are on different mount points.
 
     Raises:   InvalidPath: a mount point is at or below the source.
@@ -38,58 +53,114 @@ async def is_other_mount(fs: AsyncFileSystem, source: str, target: str) -> bool:
     return mount_of(source) != mount_of(target)
 
 
-async def move(fs: AsyncFileSystem, source: str, target: str, copier: Copier) -> None:
-    """Copy a file or directory to a path that does not exist, and delete it.
+# --- files ----------------------------------------------------------------------------------------------------------
 
-    copier  must preserve attributes and write through to the under storage
 
-    Raises:   FileAlreadyExists: the target.  FailedPrecondition: copied, but not deleted completely. Errors of copies:
-              the source is complete.
+def file_options(fs: PathCalls, source: FileInfo, target: str) -> dict[str, Any]:
+    """Return the options of `create_file` for a moved file. `copy_permissions` gives it its exact mode afterwards."""
+    return {
+        "write_type": _write_type(fs, target),
+        "mode": 0o600 | source.mode,  # official masters let only a user who may write a file complete it
+        "xattr": dict(source.xattr),
+        "ttl_ms": source.ttl_ms,
+        "ttl_action": source.ttl_action,
+    }
+
+
+def _write_type(fs: PathCalls, path: str) -> str:
+    """Return a write type that stores a file before it is complete, and caches it unless the default is not to."""
+    default = fs.configuration.at_path(path).enum("alluxio.user.file.writetype.default")
+    return "THROUGH" if default == "THROUGH" else "CACHE_THROUGH"
+
+
+def check_deletable(moved: Item, source: FileInfo | None, copy: FileInfo | None) -> None:
+    """Raise unless deleting the source of a moved file loses nothing.
+
+    The copy must be the complete file that the move wrote. It must be in the under storage, which is at least as
+    durable as any source. And the source must still be the version that was copied.
+
+    moved         has the version that was read, and the id of the file that was written
+    source, copy  what the two paths have now; None if nothing
+
+    Raises:   FailedPrecondition: the copy is missing, incomplete or another file.  Aborted: one of the other reasons.
     """
-    assert copier.preserve and copier.write_type == "CACHE_THROUGH"
-    if await fs.exists(target):
-        raise FileAlreadyExists(f"Cannot move {source} to {target}, which exists already.")
-    plan = Plan(fs, preserve=True, is_literal=True, report=copier.report)
-    await plan.inside(source, target, recursive=True)
+    version = moved.status
+    assert version is not None
+    if copy is None or copy.file_id != moved.copy_id or not copy.is_completed or copy.length != version.length:
+        raise FailedPrecondition(
+            f"{moved.source} or its copy, {moved.target}, was changed after the copy was made. Both were kept: "
+            "delete one of them."
+        )
+    if not copy.is_persisted:
+        raise Aborted(f"{moved.target} is not in the under storage yet, so {moved.source} was kept.")
+    if source is not None and has_other_content(version, source):
+        raise Aborted(
+            f"{moved.source} was changed while it was being moved, and was kept. {moved.target} is its older version."
+        )
+
+
+async def delete_source(fs: PathCalls, moved: Item) -> None:
+    """Delete the source of a file that was copied, or raise the error of `check_deletable`.
+
+    Our masters refuse the deletion if another file has taken the path since the check; official ones cannot.
+    """
+    # Another program may have changed either file in the under storage, without the cluster's knowledge.
+    copy = await status_or_none(fs, moved.target, sync_interval_ms=0)
+    source = await status_or_none(fs, moved.source, sync_interval_ms=0)
+    check_deletable(moved, source, copy)
+    if source is not None:
+        with contextlib.suppress(NotFound):  # another attempt of a job may still be running
+            await fs.delete(moved.source, file_id=source.file_id)
+
+
+# --- directories ----------------------------------------------------------------------------------------------------
+
+
+async def make_directory(fs: PathCalls, source: str, target: str, mode: int) -> None:
+    """Create the copy of a directory, also in the under storage. Its owner may write there until the move ends."""
     try:
-        await plan.carry_out(copier)
-    except AlluxioError as error:
-        raise AlluxioError(
-            f"{error}\nNothing of {source} was deleted. Delete the incomplete copy, {target}, and repeat the command."
-        ) from error
-    await _delete_copied(fs, plan.items, copier.at_once)
-    try:
-        directory = await fs.get_status(source)
-    except NotFound:
+        await fs.create_directory(
+            target, recursive=True, allow_exists=True, mode=0o700 | mode, write_type=_write_type(fs, target)
+        )
+    except AlreadyExists:
+        raise AlreadyExists(f"The directory {source} cannot be copied: {target} is a file.") from None
+
+
+async def finish_directories(fs: PathCalls, source: str, target: str, *, new_since_ms: float) -> None:
+    """Delete the directories of a moved tree that are empty, each once it has a copy.
+
+    new_since_ms  copies that were created since then get the permissions of their sources; older ones keep their own
+
+    Raises:   FailedPrecondition: a file or mount point is still there.
+    """
+
+    async def before(directory: FileInfo) -> None:
+        path = _below(target, directory.path, source)
+        copy = await status_or_none(fs, path)
+        if copy is None:  # the directory appeared during the move
+            await make_directory(fs, directory.path, path, directory.mode)
+        elif not copy.is_directory:
+            raise FailedPrecondition(f"{directory.path} was not moved: {path} is a file.")
+        elif copy.creation_time_ms < new_since_ms:
+            return
+        await copy_permissions(fs, path, directory)
+
+    top = await status_or_none(fs, source)
+    if top is None:
         return
-    remaining = await delete_directories(fs, directory, _leave) if directory.is_directory else source
+    if not top.is_directory:
+        raise FailedPrecondition(f"{source} appeared while it was being moved, and was not moved.")
+    remaining = await delete_directories(fs, top, before)
     if remaining:
         raise FailedPrecondition(f"{remaining} appeared while its directory was being moved, and was not moved.")
 
 
-async def _leave(_: FileInfo) -> None:
-    """Change nothing: the copies of the directories have their attributes already."""
+def _below(target: str, path: str, source: str) -> str:
+    """Return where a path at or below `source` is moved to."""
+    return target if path == source else paths.join(target, paths.relative(path, source))
 
 
-async def _delete_copied(fs: AsyncFileSystem, items: Items, parallel: int) -> None:
-    waiting = iter(items)
-
-    async def worker() -> None:
-        for item in waiting:
-            assert item.status is not None
-            try:
-                # The under storage may have a newer version of which the cluster does not know.
-                if (await fs.get_status(item.source, sync_interval_ms=0)).file_id == item.status.file_id:
-                    await fs.delete(item.source, file_id=item.status.file_id)
-            except NotFound:
-                continue
-
-    await asyncio.gather(*(worker() for _ in range(min(parallel, len(items)))))
-
-
-async def delete_directories(
-    fs: AsyncFileSystem, directory: FileInfo, before: Callable[[FileInfo], Awaitable[None]]
-) -> str:
+async def delete_directories(fs: PathCalls, directory: FileInfo, before: Callable[[FileInfo], Awaitable[None]]) -> str:
     """Delete the directories of a tree that are empty, the deepest first.
 
     before    gets each directory that is about to be deleted
@@ -119,3 +190,80 @@ async def delete_directories(
                 # Whatever the default is: other programs may have written files there that are unknown here.
                 await fs.delete(directory.path, unchecked=False)
     return remaining
+
+
+# --- a whole move in this process -----------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class Mover(Copier):
+    """One move of a file or directory. Nothing is deleted before all copies are complete."""
+
+    _copied: Items = field(default_factory=Items, init=False)
+
+    async def move(self, source: str, target: str) -> None:
+        """Move a path to one that does not exist; with `overwrite`, a file may replace a file.
+
+        Raises:   FileAlreadyExists: the target.  The errors of copies: then the source is whole.  The errors of
+                  `check_deletable` and `finish_directories`: everything else was moved.
+        """
+        top = await self.fs.get_status(source)
+        if (top.is_directory or not self.overwrite) and await self.fs.exists(target):
+            raise FileAlreadyExists(f"Cannot move {source} to {target}, which exists already.")
+        try:
+            await self._copy_tree(top, target)
+        except AlluxioError as error:
+            advice = f" Delete the incomplete copy, {target}, and repeat the command." if top.is_directory else ""
+            raise from_status(error.status, f"{error}\nNothing of {source} was deleted.{advice}") from error
+        failures = await self._delete_sources()
+        try:
+            await finish_directories(self.fs, source, target, new_since_ms=math.inf)
+        except FailedPrecondition:
+            if not failures:  # otherwise it names one of the files that were kept
+                raise
+        raise_all(failures)
+
+    async def _copy_tree(self, top: FileInfo, target: str) -> None:
+        files, directories = Items(), Items()
+
+        async def add(status: FileInfo) -> None:
+            path = _below(target, status.path, top.path)
+            if status.is_directory:
+                await make_directory(self.fs, status.path, path, status.mode)
+                directories.add(Item(status.path, path, 0, status))
+                self.report(f"Created directory: {path}")
+            else:
+                files.add(Item(status.path, path, status.length))
+
+        await add(top)
+        if top.is_directory:
+            async for child in self.fs.iterate_status(top.path, recursive=True):
+                await add(child)
+        await self.copy(files)
+        for directory in directories:
+            assert directory.status is not None
+            await copy_permissions(self.fs, directory.target, directory.status)
+
+    async def _between(self, item: Item, advance: Advance) -> None:
+        async with await self.fs.open_file(item.source) as reader:
+            options = file_options(self.fs, reader.version, item.target)
+            source = ClusterFile(reader, self.buffer_bytes, advance)
+            copy_id = await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, **options)
+            version = reader.version._replace(blocks=())
+        await copy_permissions(self.fs, item.target, version)
+        self._copied.add(Item(item.source, item.target, version.length, version, copy_id))
+
+    async def _delete_sources(self) -> list[AlluxioError]:
+        """Delete the sources of all copies; return why some were kept."""
+        waiting = iter(self._copied)
+        failures: list[AlluxioError] = []
+
+        async def delete_some() -> None:
+            for moved in waiting:
+                try:
+                    await delete_source(self.fs, moved)
+                except AlluxioError as error:
+                    failures.append(error)
+
+        await asyncio.gather(*(delete_some() for _ in range(min(self.at_once, len(self._copied)))))
+        return failures

@@ -16,6 +16,7 @@ from itertools import pairwise
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
+from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.file_writer import AsyncFileWriter
@@ -132,22 +133,31 @@ async def _make(
     except _NotLinked as reason:
         log.info("The %d parts of %s are copied: %s", len(parts), request.address.new_path, reason)
     await store.drop_head_start(upload)
+    content = _JoinedParts(store, parts)
 
-    async def content() -> AsyncGenerator[bytes, None]:
-        for part in parts:
-            async with aclosing(file_content.pieces(store.fs, part, 0, part.length)) as pieces:
+    async def fill(writer: AsyncFileWriter) -> None:
+        await writing.fill_with(writer, content, xattr)
+
+    await writing.write_object(request, fill, length, is_repeatable=True)
+
+
+class _JoinedParts(Source):
+    """The parts of an upload, one after the other."""
+
+    def __init__(self, store: Uploads, parts: Sequence[FileInfo]) -> None:
+        super().__init__(sum(part.length for part in parts), file_content.PIECE_BYTES)
+        self._fs = store.fs
+        self._parts = parts
+
+    async def pieces(self) -> AsyncGenerator[bytes, None]:
+        for part in self._parts:
+            async with aclosing(file_content.pieces(self._fs, part, 0, part.length)) as pieces:
                 try:
                     async for piece in pieces:
                         yield piece
                 except AlluxioError as error:
                     code = "InvalidPart" if isinstance(error, NotFound) else "ServiceUnavailable"
                     raise Refusal(code, f"Part {int(part.name)} cannot be read: send it again. {error}") from None
-
-    async def fill(writer: AsyncFileWriter) -> None:
-        async with aclosing(content()) as pieces:
-            await writing.fill_with(writer, pieces, xattr)
-
-    await writing.write_object(request, fill, length, is_repeatable=True)
 
 
 async def _link(

@@ -48,7 +48,7 @@ async def copy(request: Request) -> None:
             await request.fs.set_attribute(source.path, xattr=xattr)
         else:
             # An ETag without a suffix is the MD5, and need not be computed again.
-            fill = Copier(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
+            fill = CopyFill(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
             await writing.write_object(request, fill, length, is_repeatable=True)
             etag = fill.etag
         return result(etag, await request.status(address.path) or source)
@@ -56,22 +56,19 @@ async def copy(request: Request) -> None:
     await request.answer_patiently("CopyObjectResult", work())
 
 
-class Copier:
+class CopyFill:
     """Fills a new file with a range of one version of another; then `etag` is that of the new one."""
 
     def __init__(self, request: Request, source: FileInfo, start: int, end: int, xattr: Mapping[str, bytes]) -> None:
         self.etag = ""
-        self._fs = request.fs
-        self._source = source
-        self._range = start, end
+        self._source = file_content.source(request.fs, source, start, end)
         self._xattr = xattr
 
     async def __call__(self, writer: AsyncFileWriter) -> None:
-        async with aclosing(file_content.pieces(self._fs, self._source, *self._range)) as content:
-            try:
-                self.etag = await writing.fill_with(writer, content, self._xattr)
-            except NotFound as error:
-                raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
+        try:
+            self.etag = await writing.fill_with(writer, self._source, self._xattr)
+        except NotFound as error:
+            raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
 
 
 async def source_of(request: Request) -> FileInfo:

@@ -79,7 +79,7 @@ async def _copy_part(request: Request, store: Uploads, upload: Upload, number: i
     start, end = conditions.copied_range(header, 0 if source.is_directory else source.length)
 
     async def work() -> str:
-        fill = copying.Copier(request, source, start, end, {})
+        fill = copying.CopyFill(request, source, start, end, {})
         await _write_part(store, upload, number, fill, end - start, is_repeatable=True)
         return copying.result(fill.etag, await store.fs.get_status(upload.path_of(number)))
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
@@ -68,13 +69,16 @@ async def filler(payload: Payload, xattr: Mapping[str, bytes]) -> tuple[Fill, bo
     return fill, is_small
 
 
-async def fill_with(writer: AsyncFileWriter, content: AsyncIterator[bytes], xattr: Mapping[str, bytes]) -> str:
-    """Write content, give the file these attributes, and return its ETag; without one among them, it is the MD5."""
+async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str, bytes]) -> str:
+    """Copy a source, give the file these attributes, and return its ETag; without one among them, it is the MD5."""
     md5 = None if xattr.get(ETAG) else hashlib.md5(usedforsecurity=False)
-    async for piece in content:
+
+    async def write(piece: bytes) -> None:
         await writer.write(piece)
         if md5 is not None:
             md5.update(piece)
+
+    await source.copy_to(write)
     etag = xattr[ETAG].decode() if md5 is None else md5.hexdigest()
     writer.set_xattr({**attributes.filled(xattr), ETAG: etag.encode()})
     return etag
