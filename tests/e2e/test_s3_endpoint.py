@@ -152,6 +152,16 @@ def test_metadata_and_tags_follow_an_object(s3: Any, bucket: str) -> None:
         s3.put_object(Bucket=bucket, Key="k", Body=b"", Metadata={"m": "x" * 3000})
 
 
+def test_a_failed_copy_changes_nothing(s3: Any, bucket: str, servers: Cluster, fs: FileSystem) -> None:
+    """`aws s3 mv` deletes the source once CopyObject has succeeded, so a copy that lacks its bytes must fail."""
+    s3.put_object(Bucket=bucket, Key="target", Body=b"old")
+    fs.write_bytes(f"/{bucket}/source", b"new", write_type="THROUGH")
+    (servers.ufs / bucket / "source").unlink()
+    with pytest.raises(ClientError):
+        s3.copy_object(Bucket=bucket, Key="target", CopySource=f"{bucket}/source")
+    assert content(s3, bucket, "target") == b"old"
+
+
 @pytest.mark.parametrize("length", [10, 3 * MB])
 def test_a_failed_put_changes_nothing(endpoint: Proxy, s3: Any, bucket: str, fs: FileSystem, length: int) -> None:
     """A damaged or interrupted upload would replace good data, or appear as a short object."""
