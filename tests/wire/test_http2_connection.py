@@ -8,6 +8,7 @@ from urllib.parse import unquote
 
 import pytest
 from h2.settings import SettingCodes
+from hpack import Encoder
 
 from pyalluxio.errors import RemoteProtocolError, ResourceExhausted, Status, Unimplemented
 from pyalluxio.wire.budget import Budget
@@ -274,6 +275,54 @@ def test_other_requests_than_grpc_get_an_http_error() -> None:
     assert pair.client.headers[stream_id] == {":status": "415"}
 
 
+CALL = [(":method", "POST"), (":scheme", "http"), (":path", "/service/Call"), ("content-type", "application/grpc")]
+MALFORMED = {
+    "no path": [*CALL[:2], CALL[3]],
+    "two paths": [(":path", "/open/Call"), *CALL],
+    "a pseudo-header after a field": [*CALL, (":authority", "worker")],
+    "a pseudo-header of replies": [(":status", "200"), *CALL],
+    "upper case": [*CALL, ("Channel-Id", "1")],
+    "a line break": [*CALL, ("note", "a\nb")],
+    "a header of HTTP/1.1": [*CALL, ("connection", "close")],
+    "a length that is not a number": [*CALL, ("content-length", "-1")],
+}
+
+
+def headers_frame(stream_id: int, pairs: list[tuple[str, str]], flags: int = 0) -> bytes:
+    """Return headers as they are given, which h2 would refuse to send; they leave the table alone."""
+    block = Encoder().encode([(name, value, True) for name, value in pairs])
+    return frame(frames.HEADERS, frames.END_HEADERS | flags, stream_id, block)
+
+
+@pytest.mark.parametrize("name", MALFORMED)
+def test_a_malformed_request_is_reset_and_others_go_on(name: str) -> None:
+    """A proxy in front of the server might read other headers from it than the server does."""
+    server = Pair().server
+    data = headers_frame(1, MALFORMED[name]) + frame(frames.DATA, 0, 1, b"on its way") + headers_frame(3, CALL)
+    assert [stream.id for stream in server.receive(memoryview(data))] == [3]
+    assert server.output == [frames.reset(1, frames.PROTOCOL_ERROR)]
+
+
+@pytest.mark.parametrize("missing_bytes", [0, 5])
+@pytest.mark.parametrize(
+    "end", [frame(frames.DATA, frames.END_STREAM, 1), headers_frame(1, [], frames.END_STREAM)], ids=["data", "trailer"]
+)
+def test_a_request_that_is_shorter_than_it_states_does_not_end_well(end: bytes, missing_bytes: int) -> None:
+    """A writer's block would be committed without its last chunks."""
+    server, data = Pair().server, framed(b"chunk")
+    begin = headers_frame(1, [*CALL, ("content-length", str(len(data) + missing_bytes))])
+    (stream,) = server.receive(memoryview(begin + frame(frames.DATA, 0, 1, data)))
+    assert server.receive(memoryview(end)) == [stream]
+    assert stream.is_open is stream.is_half_closed is (not missing_bytes)
+
+
+def test_data_after_the_reset_of_a_client_is_refused_once() -> None:
+    pair = Pair()
+    pair.opened()
+    pair.server.receive(memoryview(frames.reset(1, 8) + frame(frames.DATA, 0, 1, b"x") * 3))
+    assert pair.server.output == [frames.reset(1, frames.STREAM_CLOSED)]
+
+
 BAD_FRAMES = {
     "data on the connection": frame(frames.DATA, 0, 0, b"x"),
     "data before its headers": frame(frames.DATA, 0, 9, b"x"),
@@ -285,6 +334,8 @@ BAD_FRAMES = {
     "interrupted headers": frame(frames.HEADERS, 0, 3) + frame(frames.PING, 0, 0, bytes(8)),
     "a continuation alone": frame(frames.CONTINUATION, frames.END_HEADERS, 1),
     "an even stream": frame(frames.HEADERS, frames.END_HEADERS, 4),
+    "a stream that depends on itself": frame(frames.PRIORITY, 0, 1, (1).to_bytes(4) + b"\x10"),
+    "headers after a reset": frames.reset(1, 8) + frame(frames.HEADERS, frames.END_HEADERS, 1),
     "a short ping": frame(frames.PING, 0, 0, b"x"),
     "half a setting": frame(frames.SETTINGS, 0, 0, b"abc"),
     "frames of no bytes": frames.settings({frames.MAX_FRAME_SIZE: 0}),

@@ -3,7 +3,8 @@
 Rule 1: a stream's window opens again only while none of its messages waits for the handler. So it holds one window
         and one message, and a slow disk slows its writer. The connection's window never limits the client.
 Rule 2: a stream is half-closed only by the flag END_STREAM. A reset is never mistaken for the end of a request.
-Rule 3: a stream that has ended is forgotten. Frames that were on their way to it are skipped.
+Rule 3: a stream that has ended is forgotten. If the server has reset it or a later one, frames may have been on their
+        way to it, and are skipped. Otherwise they are errors.
 Rule 4: the data of replies is not copied: `output` refers to it.
 Rule 5: a stream begins with a small window. A larger one opens only after its handler has asked for a message, which
         needs a login, and only as far as the server's `Budget` has granted the memory.
@@ -56,10 +57,12 @@ class Stream:
     is_expected     the handler waits for a message
     is_bulk         it has used up its first window, and got a wide one when it last asked
     taken_bytes     of the message that the handler works on
+    content_bytes   of all its data so far
     """
 
     __slots__ = (
         "account",
+        "content_bytes",
         "has_replied",
         "headers",
         "id",
@@ -82,7 +85,7 @@ class Stream:
         self.window = window  # what may be sent
         self.room = FIRST_WINDOW_BYTES  # what may be received
         self.account = account
-        self.taken_bytes = 0
+        self.taken_bytes = self.content_bytes = 0
         self.is_expected = self.is_bulk = False
         self.is_open = True
         self.is_half_closed = False
@@ -116,6 +119,7 @@ class Connection:
         self._block_prefix = headers.WITHOUT_TABLE
         self._last_id = 0
         self._last_reported_id = 0  # the owner does not know later streams yet
+        self._highest_reset_id = 0  # by this side
         self._last_accepted_id: int | None = None  # once GOAWAY is sent
         self._window = self._initial_window = frames.DEFAULT_WINDOW_BYTES
         self._frame_bytes_max = frames.DEFAULT_FRAME_BYTES
@@ -212,6 +216,9 @@ class Connection:
             elif length > stream.room:
                 self._reset(stream, FLOW_CONTROL_ERROR)
             stream.room -= length - data_bytes
+            stream.content_bytes += data_bytes
+        elif stream_id > self._highest_reset_id:
+            self._send_reset(stream_id, frames.STREAM_CLOSED)
         self._data_id, self._data_flags, self._data_left = stream_id, flags, data_bytes
         if not data_bytes:
             self._take_data(memoryview(b""))
@@ -233,6 +240,9 @@ class Connection:
         self._make_room(stream)
 
     def _half_close(self, stream: Stream) -> None:
+        if stream.headers.content_bytes not in (None, stream.content_bytes):
+            self._reset(stream, PROTOCOL_ERROR)
+            return
         stream.is_half_closed = True
         stream.requests.end()
         self._news[stream.id] = stream
@@ -243,11 +253,17 @@ class Connection:
         if flags & frames.HAS_PRIORITY:
             if len(payload) < _PRIORITY_BYTES:
                 raise Violation(FRAME_SIZE_ERROR, f"The headers of stream {stream_id} are shorter than their priority.")
+            self._take_priority(stream_id, flags, payload)
             payload = payload[_PRIORITY_BYTES:]
         if flags & END_HEADERS:
             self._open(stream_id, flags, bytes(payload))
         else:
             self._unfinished = (stream_id, flags, bytearray(payload))
+
+    def _take_priority(self, stream_id: int, flags: int, payload: memoryview) -> None:
+        """Check a priority, which has no effect here."""
+        if int.from_bytes(payload[:4]) & NUMBER_MAX == stream_id:
+            raise Violation(PROTOCOL_ERROR, f"Stream {stream_id} cannot depend on itself.")
 
     def _take_continuation(self, stream_id: int, flags: int, payload: memoryview) -> None:
         assert self._unfinished is not None, "the head was checked"
@@ -264,12 +280,14 @@ class Connection:
         if not stream_id & 1:
             raise Violation(PROTOCOL_ERROR, f"A client cannot begin stream {stream_id}, whose number is even.")
         if stream_id <= self._last_id:
-            if (known := self.streams.get(stream_id)) is not None:  # gRPC's requests have no trailers
-                self._reset(known, frames.STREAM_CLOSED if known.is_half_closed else PROTOCOL_ERROR)
+            self._take_trailer(stream_id, flags, request)
             return
         self._last_id = stream_id
         if self._last_accepted_id is not None or len(self.streams) >= self._streams_max:
-            self.output.append(frames.reset(stream_id, frames.REFUSED_STREAM))
+            self._send_reset(stream_id, frames.REFUSED_STREAM)
+            return
+        if not request.is_request or (flags & END_STREAM and request.content_bytes):
+            self._send_reset(stream_id, PROTOCOL_ERROR)
             return
         bytes_max = self._message_bytes_max
         if request.path in self._open_paths:
@@ -282,6 +300,21 @@ class Connection:
             self._make_room(stream)
         else:
             self._finish(stream, headers.NOT_GRPC)
+
+    def _take_trailer(self, stream_id: int, flags: int, trailer: RequestHeaders) -> None:
+        """Handle headers on a stream that is not new. A valid trailer ends a request, and its fields are not used."""
+        stream = self.streams.get(stream_id)
+        if stream is None:
+            if stream_id > self._highest_reset_id:
+                code = frames.STREAM_CLOSED if stream_id == self._last_id else PROTOCOL_ERROR
+                raise Violation(code, f"Stream {stream_id} is closed; a new one needs a number above {self._last_id}.")
+        elif stream.is_half_closed:
+            self._reset(stream, frames.STREAM_CLOSED)
+        elif flags & END_STREAM and trailer.is_trailer:
+            self._half_close(stream)
+            self._make_room(stream)
+        else:
+            self._reset(stream, PROTOCOL_ERROR)
 
     def _take_reset(self, stream_id: int, flags: int, payload: memoryview) -> None:
         if (stream := self.streams.get(stream_id)) is not None:
@@ -443,7 +476,7 @@ class Connection:
     def _finish(self, stream: Stream, block: bytes) -> None:
         self._send_block(stream, block, END_HEADERS | END_STREAM)
         if not stream.is_half_closed:
-            self.output.append(frames.reset(stream.id, frames.NO_ERROR))  # the rest of the request is not needed
+            self._send_reset(stream.id, frames.NO_ERROR)  # the rest of the request is not needed
         self._forget(stream)
 
     def _send_block(self, stream: Stream, block: bytes, flags: int) -> None:
@@ -451,8 +484,12 @@ class Connection:
         self.output.append(frames.frame(frames.HEADERS, flags, stream.id, self._block_prefix + block))
         self._block_prefix = b""
 
+    def _send_reset(self, stream_id: int, code: int) -> None:
+        self.output.append(frames.reset(stream_id, code))
+        self._highest_reset_id = max(self._highest_reset_id, stream_id)
+
     def _reset(self, stream: Stream, code: int) -> None:
-        self.output.append(frames.reset(stream.id, code))
+        self._send_reset(stream.id, code)
         self._forget(stream)
         self._report_end(stream)
 
@@ -491,6 +528,7 @@ def _checked_window(window: int) -> int:
 _TAKERS: dict[int, Callable[[Connection, int, int, memoryview], None]] = {
     frames.HEADERS: Connection._take_headers,
     frames.CONTINUATION: Connection._take_continuation,
+    frames.PRIORITY: Connection._take_priority,
     frames.RST_STREAM: Connection._take_reset,
     frames.SETTINGS: Connection._take_settings,
     frames.PING: Connection._take_ping,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
+from itertools import takewhile
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -28,13 +29,23 @@ _ONLY_REFERENCES = re.compile(rb"[\x81-\xfe]{1,64}")
 _TIMEOUT = re.compile(r"([0-9]{1,8})([HMSmun])")
 _UNITS_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 _CONTENT_TYPE = "application/grpc"
+_REQUIRED = frozenset({":method", ":scheme", ":path"})
+_PSEUDO = _REQUIRED | {":authority"}
+# Of HTTP/1.1; HTTP/2 forbids them.
+_OF_CONNECTION = frozenset({"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"})
+_NAME = re.compile(r"[!-9;-@\[-~]+")  # visible ASCII without the colon and upper case
+_FORBIDDEN_IN_VALUE = re.compile(r"[\0\r\n]")
+_LENGTH = re.compile(r"[0-9]{1,19}")
 
 
 class RequestHeaders(NamedTuple):
     """What a call needs of its headers.
 
-    metadata    the headers that are not part of HTTP or gRPC
-    size_bytes  an estimate of the memory that they take
+    metadata       the headers that are not part of HTTP or gRPC
+    size_bytes     an estimate of the memory that they take
+    is_request     they are well-formed as the beginning of a stream
+    is_trailer     they are well-formed as its end
+    content_bytes  the length of all data, if they state one; gRPC's clients do not
     """
 
     path: str
@@ -43,6 +54,9 @@ class RequestHeaders(NamedTuple):
     timeout_s: float | None
     metadata: tuple[tuple[str, str], ...]
     size_bytes: int
+    is_request: bool
+    is_trailer: bool
+    content_bytes: int | None
 
 
 class HeaderReader:
@@ -82,6 +96,10 @@ def _request(pairs: list[tuple[str, str]]) -> RequestHeaders:
     metadata = tuple(
         pair for pair in pairs if not pair[0].startswith((":", "grpc-")) and pair[0] not in ("te", "content-type")
     )
+    # Pseudo-headers come first. A later one counts as a field, and its colon makes it invalid.
+    pseudo = [name for name, _ in takewhile(lambda pair: pair[0] in _PSEUDO, pairs)]
+    are_fields_valid = all(_is_valid_field(name, value) for name, value in pairs[len(pseudo) :])
+    length = value_of("content-length")
     return RequestHeaders(
         path,
         value_of(":method") == "POST" and value_of("content-type", "").startswith(_CONTENT_TYPE),
@@ -89,7 +107,18 @@ def _request(pairs: list[tuple[str, str]]) -> RequestHeaders:
         None if timeout is None else int(timeout[1]) * _UNITS_S[timeout[2]],
         metadata,
         _PAIR_BYTES + len(path) + sum(_PAIR_BYTES + len(name) + len(value) for name, value in metadata),
+        are_fields_valid and bool(path) and _REQUIRED.issubset(pseudo) and len(set(pseudo)) == len(pseudo),
+        are_fields_valid and not pseudo,
+        int(length) if length and are_fields_valid else None,
     )
+
+
+def _is_valid_field(name: str, value: str) -> bool:
+    if name == "te":
+        return value == "trailers"
+    if name == "content-length":
+        return _LENGTH.fullmatch(value) is not None
+    return name not in _OF_CONNECTION and bool(_NAME.fullmatch(name)) and not _FORBIDDEN_IN_VALUE.search(value)
 
 
 def _block(*pairs: tuple[str, str]) -> bytes:
