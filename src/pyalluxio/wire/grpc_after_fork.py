@@ -3,25 +3,41 @@
 A fork copies the locks and queues of gRPC's library, but not its threads. So nothing that began before can continue,
 and a new channel would wait for ever. A second copy of the library starts from nothing. The dynamic linker loads one
 only from another file, so the child makes that in memory.
+
+Nothing plainer keeps forked children working, and PyTorch's DataLoader forks by default: gRPC's own support for forks
+crashes them. The copy relies on how grpcio is built, though. If its core is a shared library of its own, as in the
+packages of conda-forge, both copies use the same core. So the child tests the copy before it connects to any server.
 """
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import importlib
 import os
+import socket
 import sys
+import tempfile
+import threading
+from concurrent.futures import Future, wait
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from typing import Any
 from weakref import ref
 
+from grpc import __version__ as _VERSION  # noqa: N812
+
 from pyalluxio.errors import FailedPrecondition
 
 _LIBRARY = "grpc._cython.cygrpc"
-# In the order of their imports.
-_USERS = ("pyalluxio.wire.status", "pyalluxio.wire.tls", "pyalluxio.wire.channel")
+# The modules of a client that import gRPC, in the order of their imports.
+_USERS = ("pyalluxio.wire.status", "pyalluxio.wire.tls", "pyalluxio.wire.moved_server", "pyalluxio.wire.channel")
+# The test of a copy takes some milliseconds. The limit leaves room for an overloaded machine.
+CHECK_TIMEOUT_S = 20.0
+_CHECK_CALL_S = 0.005
 
 _loaded_in = os.getpid()
+_loading = threading.Lock()
+_failure: Exception | None = None  # why there is no working copy; children of this process cannot make one either
 _library_file: str | None = None
 # Freeing what belongs to the earlier copy would call it, and it may wait for a thread that is not here.
 _kept: list[object] = []
@@ -61,32 +77,91 @@ def keep_in_children(channel: object) -> None:
 def load_again() -> None:
     """Give this process a gRPC that works, if it was forked from one that had loaded it.
 
-    Raises:   FailedPrecondition: this system cannot load a library from memory.
+    Raises:   FailedPrecondition: gRPC cannot be loaded again, or its new copy does not work.
     """
-    global _loaded_in, _library_file
-    if _loaded_in == os.getpid():
-        return
-    _library_file = _library_file or sys.modules[_LIBRARY].__file__
-    assert _library_file is not None
-    keep([sys.modules.pop(name) for name in list(sys.modules) if name == "grpc" or name.startswith("grpc.")])
-    try:
-        finder = _InMemory(_library_file)
-        sys.meta_path.insert(0, finder)
-        try:
-            importlib.import_module("grpc.aio")
-        finally:
-            sys.meta_path.remove(finder)
-    except (OSError, ImportError) as error:
+    global _loaded_in, _failure
+    if _loaded_in != os.getpid():
+        with _loading:
+            if _loaded_in != os.getpid():
+                try:
+                    if _failure is None:
+                        _load_copy()
+                        _check_copy()
+                except Exception as error:  # an unknown grpcio may fail in any way
+                    _failure = error
+                _loaded_in = os.getpid()
+    if _failure is not None:
         raise FailedPrecondition(
-            f"This process was forked from one that had used gRPC, and cannot load it again ({error}). Start processes "
-            "by spawn or forkserver instead of fork."
-        ) from error
+            f"This process was forked from one that had loaded grpcio {_VERSION}, and cannot load a working copy of it "
+            f"({type(_failure).__name__}: {_failure}). Start processes by spawn or forkserver instead of fork, or "
+            "install grpcio's wheel from PyPI."
+        ) from _failure
+
+
+def _load_copy() -> None:
+    global _library_file
+    _library_file = _library_file or sys.modules[_LIBRARY].__file__
+    if _library_file is None:
+        raise ImportError(f"{_LIBRARY} has no file")
+    finder = _InMemory(_library_file)
+    keep([sys.modules.pop(name) for name in list(sys.modules) if name == "grpc" or name.startswith("grpc.")])
+    sys.meta_path.insert(0, finder)
+    try:
+        importlib.import_module("grpc.aio")
+    finally:
+        sys.meta_path.remove(finder)
     for name in _USERS:
         if name in sys.modules:
             importlib.reload(sys.modules[name])  # in place: what has imported from it uses the new gRPC, too
-    _loaded_in = os.getpid()
 
 
+def _check_copy() -> None:
+    """Raise TimeoutError unless the threads of the new copy run.
+
+    The test is a call to a socket of this process that never answers: gRPC has to connect to it, and to end the call at
+    its deadline. A broken copy may block anywhere, so the call has a thread of its own.
+    """
+    fresh = importlib.import_module("grpc")
+    ended: Future[None] = Future()
+
+    def call(listener: socket.socket) -> None:
+        try:
+            target = f"unix-abstract:{listener.getsockname()[1:].decode()}"
+            channel = fresh.insecure_channel(target, [("grpc.enable_http_proxy", 0)])
+            keep(channel)
+            with channel:
+                # On a busy machine a call may end before it has connected. Closing the listener ends the loop.
+                while not _has_caller(listener):
+                    with contextlib.suppress(fresh.RpcError):
+                        channel.unary_unary("/self/check")(b"", timeout=_CHECK_CALL_S, wait_for_ready=True)
+            ended.set_result(None)
+        except Exception as error:
+            ended.set_exception(error)
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind("")  # the kernel chooses an unused abstract name
+        listener.listen()
+        listener.setblocking(False)
+        threading.Thread(target=call, args=(listener,), name="pyalluxio-grpc-check", daemon=True).start()
+        if not wait([ended], CHECK_TIMEOUT_S).done:
+            raise TimeoutError(f"a test call did not end within {CHECK_TIMEOUT_S:g} s")
+        ended.result()
+
+
+def _has_caller(listener: socket.socket) -> bool:
+    try:
+        listener.accept()[0].close()
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _unlock() -> None:
+    global _loading
+    _loading = threading.Lock()  # another thread may have held it
+
+
+os.register_at_fork(after_in_child=_unlock)
 # Objects in cycles are freed only by the garbage collector, which then leaves alone what was there before the fork.
 os.register_at_fork(
     before=lambda: _of_forks.append([channel() for channel in list(_channels)]),
@@ -100,7 +175,11 @@ class _InMemory:
 
     def __init__(self, file: str) -> None:
         # It stays open: its number is part of its name, by which the linker recognises what it has loaded.
-        descriptor = os.memfd_create("cygrpc")
+        if hasattr(os, "memfd_create"):
+            descriptor = os.memfd_create("cygrpc")
+        else:  # conda's Python is built for a C library without it
+            with tempfile.TemporaryFile() as unnamed:
+                descriptor = os.dup(unnamed.fileno())
         with open(file, "rb") as source:  # noqa: PTH123 - only its descriptor is used
             size = os.fstat(source.fileno()).st_size
             copied = 0

@@ -90,11 +90,48 @@ assert codes == [0] * 20, codes
 print("done")
 """
 
+WITH_ANOTHER_GRPCIO = """
+from pyalluxio.errors import FailedPrecondition
+from pyalluxio.wire import grpc_after_fork
+
+fs = connect()
+file = fs.open("/of-parent", "wb", write_type="MUST_CACHE")
+file.write(bytes(3_000_000))
+for fault in ("shared core", "other layout", None):
+    if os.fork() == 0:
+        if fault == "shared core":  # the child gets the inherited library again, whose threads are missing
+            grpc_after_fork._load_copy, grpc_after_fork.CHECK_TIMEOUT_S = lambda: None, 0.3
+        elif fault == "other layout":
+            grpc_after_fork._LIBRARY = "grpc._moved"
+        else:
+            vars(os).pop("memfd_create", None)  # as in conda's Python, which must work
+            assert fs.exists("/f")
+            grpc = sys.modules["grpc"]
+            for name, module in list(sys.modules.items()):
+                for value in vars(module).values() if name.startswith("pyalluxio.") else ():
+                    origin = getattr(value, "__name__" if type(value) is type(os) else "__module__", None)
+                    if origin == "grpc":
+                        assert value is grpc or value in vars(grpc).values(), f"{name} uses the parent's gRPC"
+            os._exit(0)
+        for attempt in range(2):
+            try:
+                fs.write_bytes("/f", b"of a child", overwrite=True)
+            except FailedPrecondition as error:
+                assert "grpcio 1." in str(error) and "spawn or forkserver" in str(error)
+            else:
+                os._exit(1)
+        os._exit(0)
+    assert os.wait()[1] == 0, fault
+file.close()
+assert (fs.read_bytes("/f"), fs.get_status("/of-parent").length) == (b"data", 3_000_000)
+print("done")
+"""
+
 
 @pytest.mark.parametrize(
     ("program", "word"),
-    [(POOL, "fork"), (POOL, "spawn"), (POOL, "forkserver"), (GRANDCHILD, ""), (UNUSED, "")],
-    ids=["fork", "spawn", "forkserver", "child of a child", "children that do not use it"],
+    [(POOL, "fork"), (POOL, "spawn"), (POOL, "forkserver"), (GRANDCHILD, ""), (UNUSED, ""), (WITH_ANOTHER_GRPCIO, "")],
+    ids=["fork", "spawn", "forkserver", "child of a child", "children that do not use it", "an unknown grpcio"],
 )
 async def test_a_file_system_in_other_processes(program: str, word: str, tmp_path) -> None:
     """PyTorch's DataLoader forks, dask pickles: both hung, or died by a signal."""
