@@ -17,6 +17,7 @@ an `except OSError` or `except TimeoutError` around calls that raise errors of t
 from __future__ import annotations
 
 import errno
+import traceback
 from collections.abc import Sequence
 from enum import IntEnum
 from typing import Any, ClassVar
@@ -50,17 +51,35 @@ class InvariantViolated(Exception):
     """A mistake in our own code: the process must stop before it serves corrupt state."""
 
 
+Frame = tuple[str, int, str]  # the file, the line and the function
+
+
 class AlluxioError(Exception):
     """Base of all errors that reach a caller; `str(error)` is the sentence, without passwords in its URLs."""
 
     status: ClassVar[Status] = Status.UNKNOWN
     exit_code: ClassVar[int] = 1
+    # What the client has removed from the traceback: see `client/tracebacks.py`. The first cause is the direct one.
+    hidden_frames: tuple[Frame, ...] = ()
+    hidden_causes: tuple[tuple[str, tuple[Frame, ...]], ...] = ()
 
     # OSError would take several arguments apart, and put the number before the sentence.
     def __init__(self, *args: object) -> None:
         Exception.__init__(self, *(without_passwords(arg) if isinstance(arg, str) else arg for arg in args))
 
     __str__ = BaseException.__str__
+
+    def full_traceback(self) -> str:
+        """Return the traceback for a bug report: with the client's own frames, and the errors that led to this one."""
+        visible = tuple((one.filename, one.lineno or 0, one.name) for one in traceback.extract_tb(self.__traceback__))
+        own = "".join(traceback.format_exception_only(self)), visible + self.hidden_frames
+        parts = [
+            "Traceback (most recent call last):\n"
+            + "".join(traceback.format_list([(*frame, None) for frame in frames]))
+            + text
+            for text, frames in (*reversed(self.hidden_causes), own)
+        ]
+        return without_passwords("\nThe above error led to the following one:\n\n".join(parts))
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Let errors pass between processes, whatever the arguments of their class are."""

@@ -128,9 +128,9 @@ def _run(argv: list[str]) -> int:
         overrides = {**handover.inherited(), **handed_over, **parsed.overrides}
         return run_words(parsed.words, Invocation(overrides, debug))
     except AlluxioError as error:
-        if debug:
+        if debug and not error.hidden_frames:
             raise
-        click.echo(str(error), err=True)
+        click.echo(error.full_traceback().rstrip() if debug else str(error), err=True)
         return error.exit_code
     except click.UsageError as error:
         # click's own exit code is 2; here every error but a command's own is 1.

@@ -1,6 +1,8 @@
 """Errors leave the client without its own frames: a traceback ends at the line of the program that made the call.
 
-The full traceback, with gRPC's errors, is logged at debug level.
+The removed frames and causes, such as gRPC's errors, stay with the error: `AlluxioError.full_traceback` returns them
+for a bug report. They are kept as text, because a frame would keep the caller's buffers alive and cannot be pickled.
+They are also logged at debug level.
 """
 
 from __future__ import annotations
@@ -8,15 +10,19 @@ from __future__ import annotations
 import functools
 import inspect
 import logging
-from collections.abc import Callable
+import traceback
+from collections.abc import Callable, Iterator
 from contextlib import aclosing
 from typing import Any, TypeVar
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, Frame
 
 log = logging.getLogger(__name__)
 
 C = TypeVar("C", bound=type)
+
+# A writer raises the same error for each later call, which adds frames every time.
+FRAMES_MAX, CAUSES_MAX = 100, 8
 
 # Positioned reads of a local block take a few microseconds, to which a wrapper would add a tenth or more: these plain
 # functions call `cut` themselves.
@@ -47,10 +53,33 @@ def _name_path(error: AlluxioError, function: Callable[..., Any], args: Any, kwa
 
 
 def cut(error: AlluxioError) -> None:
-    """Drop the frames so far. A bare `raise` after this adds none for its own function; `raise error` would add one."""
+    """Hide the frames so far. A bare `raise` after this adds none for its own function; `raise error` would add one."""
     log.debug("%s was raised.", type(error).__name__, exc_info=error)
+    if not error.hidden_frames:  # else an inner call has recorded the causes
+        error.hidden_causes = tuple((_text_of(cause), _frames_of(cause)) for cause in _causes_of(error))
+    error.hidden_frames = (_frames_of(error) + error.hidden_frames)[-FRAMES_MAX:]
     error.__traceback__ = None
     error.__cause__ = None  # this also hides the context
+
+
+def _causes_of(error: BaseException) -> Iterator[BaseException]:
+    for _ in range(CAUSES_MAX):
+        cause = error.__cause__ or error.__context__
+        if cause is None:
+            return
+        yield (error := cause)
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}\n"
+    except Exception:  # it may be an error of the program, with a broken `__str__`
+        return f"{type(error).__name__}\n"
+
+
+def _frames_of(error: BaseException) -> tuple[Frame, ...]:
+    frames = traceback.walk_tb(error.__traceback__)
+    return tuple((frame.f_code.co_filename, line, frame.f_code.co_name) for frame, line in frames)
 
 
 def _ending_at_caller(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import pickle
 import traceback
 from collections.abc import Callable
 
@@ -11,6 +12,7 @@ import pytest
 
 import pyalluxio
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.tracebacks import FRAMES_MAX, cut
 from pyalluxio.errors import AlluxioError, OutOfSpace
 from tests.ports import free_port
 from tests.unit.client.small_cluster import small_cluster
@@ -122,3 +124,31 @@ def test_so_it_does_for_a_client_that_cannot_connect() -> None:
     assert lines[3] == "begin"
     assert "pyalluxio.errors.Unavailable: " in lines[5]
     assert len(lines) == 6
+
+
+def test_the_cause_stays_reachable_for_a_bug_report() -> None:
+    """A failure may not come again once the debug log is on, and it may have happened in another process."""
+    properties = {"alluxio.user.rpc.retry.max.duration": "100ms"}
+
+    def begin() -> None:
+        pyalluxio.FileSystem(f"127.0.0.1:{free_port()}", properties=properties)
+
+    error = failure(begin)
+    assert ", in begin\n" in error.full_traceback()
+    for report in (error.full_traceback(), pickle.loads(pickle.dumps(error)).full_traceback()):
+        causes, _, own = report.rpartition("The above error led to the following one:")
+        assert "Unavailable: " in causes
+        assert own.index("blocking/session.py") < own.index("client/masters/") < own.index(str(error))
+
+
+def test_a_bug_report_has_no_passwords_and_a_bounded_length() -> None:
+    """Users paste it into public trackers, and a failed writer raises one error again and again."""
+    error, url = OutOfSpace("The worker is full."), "http://user:hunter2@proxy"
+    for _ in range(2 * FRAMES_MAX):
+        try:
+            raise error from OSError(f"Cannot reach {url}")
+        except AlluxioError:
+            cut(error)
+    report = error.full_traceback()
+    assert "OSError: Cannot reach http://" in report and "hunter2" not in report
+    assert len(error.hidden_frames) <= FRAMES_MAX
