@@ -109,7 +109,7 @@ def write_in_a_block(fs: FileSystem, number: int) -> None:
         ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/o{n}", b"x", write_type="CACHE_THROUGH", overwrite=True),
-            1,
+            3,
             "CreateFile PutBlock PutFile CompleteFile",
             id="write through, may replace",
         ),
@@ -139,9 +139,11 @@ def test_commits_and_round_trips(
     assert per_call(sent) == Counter(requests.split())
 
 
-@pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH", "CACHE_THROUGH"])
-def test_one_commit_completes_an_upload(served: Cluster, fs: FileSystem, tmp_path: Path, write_type: str) -> None:
-    """An upload may have 10,000 parts. A second commit deletes them afterwards; the object does not depend on it."""
+@pytest.mark.parametrize(("write_type", "commits"), [("MUST_CACHE", 1), ("ASYNC_THROUGH", 1), ("CACHE_THROUGH", 3)])
+def test_commits_that_complete_an_upload(
+    served: Cluster, fs: FileSystem, tmp_path: Path, write_type: str, commits: int
+) -> None:
+    """An upload may have 10,000 parts. One more commit deletes them afterwards; the object does not depend on it."""
     properties = {
         "alluxio.proxy.s3.complete.multipart.upload.min.part.size": "1",
         "alluxio.proxy.s3.writetype": write_type,
@@ -156,7 +158,7 @@ def test_one_commit_completes_an_upload(served: Cluster, fs: FileSystem, tmp_pat
             s3.complete_multipart_upload(**named)
             counts.append(metric(served, "alluxio_journal_commit_seconds_count") - before)
     assert fs.read_bytes(f"/{bucket}/c") == bytes(range(1, 21))
-    assert min(counts) == 1 + 1
+    assert min(counts) == commits + 1
 
 
 def test_small_reads_from_another_host_need_no_stream(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio import FileSystem
-from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.attempt import Attempt
 from pyalluxio.errors import AlreadyExists, NotFound
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
@@ -36,25 +36,25 @@ def fs(served: Cluster) -> Iterator[FileSystem]:
 
 @pytest.fixture
 def before(monkeypatch: pytest.MonkeyPatch) -> Iterator[Interrupt]:
-    """Run a function once, before a step of the next writer."""
+    """Run a function once, before a step of the next write."""
     deferred: list[bool] = []
 
     def interrupt(step: str, function: Callable[[], object]) -> None:
-        usual = getattr(AsyncFileWriter, step)
+        usual = getattr(Attempt, step)
 
-        async def interrupted(writer: AsyncFileWriter, *arguments: Any) -> Any:
-            monkeypatch.setattr(AsyncFileWriter, step, usual)
-            deferred.append(writer._file.is_deferred)
+        async def interrupted(attempt: Attempt, *arguments: Any, **named: Any) -> Any:
+            monkeypatch.setattr(Attempt, step, usual)
+            deferred.append(attempt.file.is_deferred)
             await asyncio.to_thread(function)
-            return await usual(writer, *arguments)
+            return await usual(attempt, *arguments, **named)
 
-        monkeypatch.setattr(AsyncFileWriter, step, interrupted)
+        monkeypatch.setattr(Attempt, step, interrupted)
 
     yield interrupt
     assert deferred == [True]
 
 
-@pytest.mark.parametrize(("step", "old"), [("_open_block", None), ("_complete", None), ("_complete", b"old")])
+@pytest.mark.parametrize(("step", "old"), [("block_id", None), ("complete", None), ("complete", b"old")])
 def test_a_new_leader_does_not_fail_the_write(
     served: Cluster, fs: FileSystem, before: Interrupt, step: str, old: bytes | None
 ) -> None:
@@ -70,14 +70,14 @@ def test_a_new_leader_does_not_fail_the_write(
 
 
 def test_another_writer_keeps_the_path_that_it_took(fs: FileSystem, before: Interrupt) -> None:
-    before("_complete", lambda: fs.write_bytes("/taken", b"theirs"))
+    before("complete", lambda: fs.write_bytes("/taken", b"theirs"))
     with pytest.raises(AlreadyExists, match="/taken"):
         fs.write_bytes("/taken", b"ours")
     assert fs.read_bytes("/taken") == b"theirs"
 
 
 def test_an_overwrite_replaces_a_file_that_has_appeared(fs: FileSystem, before: Interrupt) -> None:
-    before("_complete", lambda: fs.write_bytes("/replaced", b"theirs"))
+    before("complete", lambda: fs.write_bytes("/replaced", b"theirs"))
     fs.write_bytes("/replaced", b"ours", overwrite=True)
     assert fs.read_bytes("/replaced") == b"ours"
 
@@ -86,7 +86,7 @@ def test_an_overwrite_replaces_a_file_that_has_appeared(fs: FileSystem, before: 
 def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt, recursive: bool) -> None:
     """If it were a mount point and came back, the file would be persisted to another storage."""
     fs.create_directory("/gone")
-    before("_complete", lambda: fs.delete("/gone"))
+    before("complete", lambda: fs.delete("/gone"))
     with pytest.raises(NotFound, match="gone"):
         fs.write_bytes("/gone/f", b"ours", recursive=recursive)
     assert not fs.exists("/gone")

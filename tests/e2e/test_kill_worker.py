@@ -20,8 +20,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.client import AsyncFileSystem
-from pyalluxio.client.write import file_writer, whole_file
+from pyalluxio.client.write import placement
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
+from pyalluxio.retry import RetryPolicy
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 from tests.e2e.workload import INTERRUPTED
@@ -236,11 +237,11 @@ def test_a_written_through_file_waits_while_workers_restart_in_turn(
     with cluster.running(tmp_path, workers=2) as servers, servers.file_system() as fs, ThreadPoolExecutor(1) as pool:
         for worker in servers.workers:
             worker.kill()
-        monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.0,))
+        monkeypatch.setattr(placement, "RESTARTS", RetryPolicy.counted(2, 0, 0))
         with pytest.raises(Unavailable, match="Cannot write /f"):
             fs.write_bytes("/f", b"x", write_type="CACHE_THROUGH")
         caplog.clear()
-        monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.5,) * 200)
+        monkeypatch.setattr(placement, "RESTARTS", RetryPolicy.counted(200, 500, 500))
         writing = pool.submit(fs.write_bytes, "/f", b"x", write_type="CACHE_THROUGH")
         wait_until(lambda: "may be restarting" in caplog.text or writing.done(), 60, "the failure of both workers")
         servers.worker.start()
@@ -255,9 +256,7 @@ def test_a_file_waits_for_one_worker_while_the_other_is_out_of_service(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, write_type: str, is_stream: bool
 ) -> None:
     """A rolling upgrade takes the next worker from the list while the previous one is not reachable yet."""
-    monkeypatch.setattr(file_writer, "RESTART_PAUSES_S", (0.5,) * 200)
-    monkeypatch.setattr(whole_file, "RESTART_PAUSE_S", 0.1)
-    monkeypatch.setattr(whole_file, "TRIES_MAX", 50)
+    monkeypatch.setattr(placement, "RESTARTS", RetryPolicy.counted(200, 500, 500))
     refresh = {"alluxio.user.worker.list.refresh.interval": "1ms"}
 
     def write() -> None:

@@ -15,7 +15,7 @@ import pytest
 from pyalluxio.client import AsyncFileSystem, silent_workers
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.policy import Locality, Policy
-from pyalluxio.client.write import file_writer
+from pyalluxio.client.write import small
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
 from tests.waiting import until, until_answered
@@ -138,13 +138,13 @@ async def test_a_file_that_it_may_be_publishing_is_not_written_again(
     served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The worker could wake up between the master's permission and its rename, and replace a newer file."""
-    put_file, calls = file_writer.put_file, []
+    put_file, calls = small.put_file, []
 
     async def put_to_a_paused_worker(*arguments: Any) -> str | None:
         calls.append(pause.enter_context(paused(served)))
         return await put_file(*arguments)
 
-    monkeypatch.setattr(file_writer, "put_file", put_to_a_paused_worker)
+    monkeypatch.setattr(small, "put_file", put_to_a_paused_worker)
     with contextlib.ExitStack() as pause:
         writing = asyncio.ensure_future(
             fs.write_bytes("/p", SMALL, write_type="CACHE_THROUGH", policy=FirstWorker(served))

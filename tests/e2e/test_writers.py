@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import random
+import resource
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -209,7 +211,7 @@ def test_a_computer_that_slept_before_anything_was_sent(fs: FileSystem, is_there
     fs.write_bytes("/slept/file", b"old", recursive=True, overwrite=True, write_type="MUST_CACHE")
     file = fs.create_file("/slept/file", overwrite=True, recursive=True, write_type="MUST_CACHE")
     file.write(b"newer")
-    beside = file._core._file.created
+    beside = file._core._attempt.file.created
     fs.delete(beside.path)
     if is_there:
         file.close()
@@ -239,3 +241,37 @@ def test_a_conditional_write_replaces_only_the_file_that_was_read(
     if write_type in THROUGH_TYPES:
         assert (cluster.ufs / path[1:]).read_bytes() == b"fast"
     check_nothing_is_left(cluster)
+
+
+@pytest.mark.parametrize(
+    ("write_type", "size", "short_circuit"),
+    [
+        pytest.param("ASYNC_THROUGH", 100, "true", id="small"),
+        pytest.param("ASYNC_THROUGH", 300_000, "true", id="local block"),
+        pytest.param("MUST_CACHE", 300_000, "false", id="remote block"),
+        pytest.param("CACHE_THROUGH", 100, "true", id="small, written through"),
+        pytest.param("THROUGH", 300_000, "true", id="stream to the storage"),
+    ],
+)
+def test_a_write_waits_for_a_worker_that_is_out_of_descriptors(
+    cluster: Cluster, caplog: pytest.LogCaptureFixture, write_type: str, size: int, short_circuit: str
+) -> None:
+    """Readers of another job hold them for a short time. The writer cannot start over, so nothing may be lost."""
+    path, data = f"/descriptors-{write_type}-{size}", random.Random(size).randbytes(size)
+
+    def write(target: str) -> None:
+        with fs.open(target, "wb", write_type=write_type) as file:
+            file.write(data)
+
+    with cluster.file_system(user_short_circuit_enabled=short_circuit) as fs, ThreadPoolExecutor(1) as pool:
+        write(f"{path}-first")  # the client is connected afterwards
+        soft, hard = resource.prlimit(cluster.worker.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(cluster.worker.pid, resource.RLIMIT_NOFILE, (3, hard))
+        try:
+            writing = pool.submit(write, path)
+            wait_until(lambda: "waits for a worker" in caplog.text or writing.done(), 30, "the worker's refusal")
+            assert not writing.done(), writing.exception()
+        finally:
+            resource.prlimit(cluster.worker.pid, resource.RLIMIT_NOFILE, (soft, hard))
+        writing.result(60)
+        assert fs.read_bytes(path) == data

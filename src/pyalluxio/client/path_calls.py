@@ -69,6 +69,28 @@ class _NamingFiles(NamedTuple):
             raise NotDirectory(str(error)) from None
 
 
+class _InternalOptions(NamedTuple):
+    """The options of `create_file` that other parts of pyalluxio use. Released versions documented them.
+
+    avoid     workers that must not get any of the file
+    hidden    the path does not exist until the file is complete; official masters ignore this
+    linked    the content will come from `link`; needs `length_bytes`
+    deferred  the caller is `write_whole`, which can start over, so a small file may be created only by `close`
+    """
+
+    avoid: Collection[WorkerAddress] = ()
+    hidden: bool = False
+    linked: bool = False
+    deferred: bool = False
+
+    @classmethod
+    def of(cls, keywords: Mapping[str, Any]) -> _InternalOptions:
+        for name in keywords:
+            if name not in cls._fields:
+                raise TypeError(f"create_file() got an unexpected keyword argument {name!r}")
+        return cls(**keywords)
+
+
 @end_at_caller
 class PathCalls:
     """The part of `AsyncFileSystem` that looks at, changes, reads and writes single paths."""
@@ -588,36 +610,28 @@ class PathCalls:
         persistence_wait_ms: int | None = None,
         xattr: Mapping[str, bytes] | None = None,
         policy: Policy | None = None,
-        avoid: Collection[WorkerAddress] = (),
-        hidden: bool = False,
         length_bytes: int | None = None,
-        linked: bool = False,
-        deferred: bool = False,
         if_file_id: int | None = None,
         expected_bytes: int | None = None,
+        **internal: Any,
     ) -> AsyncFileWriter:
         """Create a file and return its writer; the file is complete when the writer is closed.
 
         write_type:  MUST_CACHE, CACHE_THROUGH, THROUGH, ASYNC_THROUGH (default), TRY_CACHE.
         policy:      chooses the worker for each block, instead of the configured policy.
-        avoid:       workers that must not store any of it.
         overwrite:   an existing file stays readable until the new one is complete.
-        hidden:      the path does not exist until the file is complete. Official masters do not support this.
         length_bytes:  exactly so many will be written; a small file then needs two commits fewer.
         expected_bytes:  about so many will be written. With this or `length_bytes`, an ASYNC_THROUGH file that is
                      larger than the cache of all workers is written as THROUGH, and evicts nothing.
-        linked:      the content will come from `link`; needs `length_bytes`.
-        deferred:    with `length_bytes`, a small file may be created only by `close`, in one commit. That fails if the
-                     leader or the path changes meanwhile, so this is for `write_whole`, which starts over.
-                     With CACHE_THROUGH it also needs `overwrite`.
         if_file_id:  compare-and-swap: replace the file with this `file_id`, whatever `overwrite` is. If the path has
                      another file or none, now or when the writer is closed, Aborted is raised and nothing is changed.
         Raises:      AlreadyExists: unless `overwrite`.  NotFound: no parent, without `recursive`.
                      Unimplemented: `if_file_id`, with official masters or below feature level 3.
         """
+        from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter
-        from pyalluxio.client.write.new_file import NewFile
 
+        avoid, hidden, linked, deferred = _InternalOptions.of(internal)
         path = self._new_path(path)
         defaults = self._defaults_at(path)
         kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
@@ -627,6 +641,8 @@ class PathCalls:
         expected_bytes = expected_bytes if length_bytes is None else length_bytes
         if kind == "ASYNC_THROUGH" and wait_ms != -1 and not linked and await self._exceeds_cache(expected_bytes or 0):
             kind = "THROUGH"
+        if deferred and overwrite and kind == "CACHE_THROUGH":
+            hidden = False  # in a bucket the rename would be a copy, and at a free path it is not needed
         wanted = options.create_file(
             defaults,
             write_type=kind,
@@ -647,38 +663,17 @@ class PathCalls:
             wanted.lengthBytes = length_bytes
         if linked:
             wanted.withAllBlocks = True
-        is_small = 0 < (length_bytes or 0) <= SMALL_BLOCK_BYTES_MAX
-        may_take_one_call = linked or (is_small and wanted.replicationMin <= 1 and not self._context.only_streams)
-        if deferred and (kind != "CACHE_THROUGH" or may_take_one_call):
-            wanted.mayBeDeferred = True
+        replicas = max(1, wanted.replicationMin, wanted.replicationDurable if kind == "ASYNC_THROUGH" else 1)
+        writing = WriteOptions(kind, replicas, wait_ms, policy, avoid)
         async with self._naming_files_on_the_way(path):
             try:
-                file = await NewFile.create(self._context, path, wanted)
+                writer = await AsyncFileWriter.create(self._context, path, wanted, writing, may_start_over=deferred)
             except AlreadyExists as error:
                 if overwrite and (await self.get_status(path)).is_directory:
                     raise DirectoryExists(str(error)) from None
                 raise
-        durable = wanted.replicationDurable if kind == "ASYNC_THROUGH" else 1
-        writer = AsyncFileWriter(
-            self._context,
-            file,
-            kind,
-            replication=max(durable, wanted.replicationMin),
-            persistence_wait_ms=wait_ms,
-            policy=policy,
-            avoid=avoid,
-        )
         if expected_bytes is not None:
             writer.expect(expected_bytes)
-        is_one_call = kind == "CACHE_THROUGH" and file.knows_ids and (is_small or linked)
-        if kind in ("THROUGH", "CACHE_THROUGH") and not is_one_call:
-            try:
-                await writer.open_ufs()
-            except BaseException:  # also when the caller is cancelled
-                await self._context.to_its_end(writer.cancel())
-                if not file.knows_ids:  # official masters keep what a writer gives up, but nothing was written yet
-                    await self._context.to_its_end(file.remove(self._context))
-                raise
         return writer
 
     async def _exceeds_cache(self, length_bytes: int) -> bool:
@@ -705,5 +700,5 @@ class PathCalls:
             await writer.write(view)
 
         view = memoryview(data).cast("B")
-        wanted |= {"length_bytes": len(view), "deferred": len(view) <= SMALL_BLOCK_BYTES_MAX}
+        wanted |= {"length_bytes": len(view), "deferred": True}
         await write_whole(self, await self.create_file(path, **wanted), fill, **wanted)

@@ -282,7 +282,7 @@ async def test_ctrl_c_just_after_a_write_discards_the_file(monkeypatch: pytest.M
             session, run = file._session, file._session.run
             monkeypatch.setattr(session, "run", lambda work: run(work) and interrupted(session, run))
             file.write(LINES)
-        assert file._core._state == "cancelled"
+        assert file._core._state.value == "cancelled"
 
     def interrupted(session: Any, run: Any) -> None:
         monkeypatch.setattr(session, "run", run)

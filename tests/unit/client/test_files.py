@@ -17,7 +17,7 @@ from pyalluxio.client import context, silent_workers
 from pyalluxio.client.file_info import WorkerInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.policy import Locality, Policy
-from pyalluxio.client.read.block_reader import INLINE_BYTES_MAX, LocalBlockReader
+from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import (
     BlockHasNoCopy,
@@ -32,6 +32,7 @@ from pyalluxio.errors import (
     ResourceExhausted,
     Unavailable,
 )
+from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX
 from tests.configuration import conf_of
 from tests.unit.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
 from tests.waiting import until

@@ -66,11 +66,11 @@ async def test_a_traceback_ends_at_the_line_that_called(caplog: pytest.LogCaptur
             ],
             write: [
                 '    file.write(b"x" * (3 << 20))',
-                "pyalluxio.errors.ResourceExhausted: The worker is full.",
+                "pyalluxio.errors.ResourceExhausted: Cannot write /f: The worker is full.",
             ],
             write_at_the_end: [
                 '    with fs.open("/g", "wb") as file:',
-                "pyalluxio.errors.ResourceExhausted: The worker is full.",
+                "pyalluxio.errors.ResourceExhausted: Cannot write /g: The worker is full.",
             ],
         }
         for call, end in ends.items():

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.masters.retry import RESTARTING
-from pyalluxio.client.write import whole_file
+from pyalluxio.client.write import placement, whole_file
 from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
 
 WORKERS = ("w1", "w2")
@@ -70,12 +70,12 @@ async def test_workers_that_restart_one_after_the_other(
     monkeypatch: pytest.MonkeyPatch, error: type[AlluxioError]
 ) -> None:
     """Rolling restarts are quick: the first worker is back when the second one stops, and a write met both."""
-    monkeypatch.setattr(whole_file, "RESTART_PAUSE_S", 0)
+    monkeypatch.setattr(placement, "RESTARTS", placement.RESTARTS._replace(base_ms=0))
     monkeypatch.setattr(Writer, "error", error)
     assert await write({"w1", "w2"}, returning=True) == 3
 
 
 async def test_workers_that_stay_down(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(whole_file, "RESTART_PAUSE_S", 0)
+    monkeypatch.setattr(placement, "RESTARTS", placement.RESTARTS._replace(base_ms=0))
     with pytest.raises(Unavailable, match="is down"):
         await write({"w1", "w2"}, returning=False)

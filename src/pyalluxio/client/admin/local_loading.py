@@ -6,10 +6,11 @@ import contextlib
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.read.block_reader import WORKER, UfsBlock
+from pyalluxio.client.read.block_reader import UfsBlock
 from pyalluxio.errors import AlluxioError, FailedPrecondition, ResourceExhausted
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

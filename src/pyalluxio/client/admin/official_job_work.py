@@ -10,12 +10,12 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.admin import local_loading
-from pyalluxio.client.read.block_reader import WORKER
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition, InvalidArgument, WorkerNotFound
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.job_configs import JobConfig, MoveConfig, NoopPlanConfig, PersistConfig, SetReplicaConfig
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo, FileInfo

@@ -15,10 +15,11 @@ import asyncio
 import os
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.read.block_reader import WORKER, LocalBlockReader
+from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

@@ -28,15 +28,10 @@ from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import SMALL_BLOCKS
-
-WORKER = "alluxio.grpc.block.BlockWorker"
+from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
 
 # A worker stops at 4 MB not acknowledged; saying so every 2 MB keeps it going at half the messages.
 ACKNOWLEDGE_BYTES = 2 << 20
-
-# A read or write of a local file this small is done on the event loop: a thread costs more than the copy.
-INLINE_BYTES_MAX = 128 << 10
 
 CLOSE_TIMEOUT_S = 5.0
 

@@ -14,11 +14,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pyalluxio.client.read.block_reader import INLINE_BYTES_MAX, LocalBlockReader, blank, writable_view
+from pyalluxio.client.read.block_reader import LocalBlockReader, blank, writable_view
 from pyalluxio.client.read.block_sources import NOTHING, WorkerSource
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
+from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
-from pyalluxio.client.read.block_reader import WORKER, ReadRange, UfsBlock
+from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.client.read.block_sources import (
     BlockSource,
     LocalFileSource,
@@ -38,6 +38,7 @@ from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

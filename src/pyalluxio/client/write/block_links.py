@@ -1,4 +1,6 @@
-"""Giving a new file the blocks of other files: the workers that have them link them, and no byte is sent.
+"""The linked plan gives a new file the blocks of other files: their workers link them, and no byte is sent.
+
+    LINKING -- LinkBlock --> LINKED -- StoreBlocks, if it is written through --> PUBLISHING
 
 A file that is written through is stored by one worker that has all of them. It may have begun while they arrived, see
 `worker/ufs/head_starts.py`.
@@ -8,9 +10,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from enum import Enum
+from typing import TYPE_CHECKING, NamedTuple
 
-from pyalluxio.errors import AlluxioError, BlockHasNoCopy
+from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, Unimplemented
 from pyalluxio.wire.gen import block_link_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.small_blocks import BLOCK_LINKS
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, WorkerAddress
     from pyalluxio.client.policy import Policy
+    from pyalluxio.client.write.attempt import Attempt
 
 AT_ONCE = 16
 # The time for the under storage: this much, and a second more for each `STORED_BYTES_PER_S`.
@@ -40,20 +44,64 @@ class HeadStart(NamedTuple):
     replaces_file: bool
 
 
-class Stored(NamedTuple):
-    """The blocks that a worker is to store as a file."""
+class State(Enum):
+    """How far a linked file is."""
 
-    address: WorkerAddress
-    sources: Sequence[BlockInfo]
-    head_start_id: int
+    LINKING = "the workers give the blocks their new names"
+    LINKED = "all blocks are committed"
+    PUBLISHING = "a worker was told to store the blocks as a file in the under storage"
+
+
+class LinkedWrite:
+    """A file that consists of `sources`, which were offered to their worker under `head_start_id` unless that is 0."""
+
+    def __init__(self, attempt: Attempt, sources: Sequence[BlockInfo], head_start_id: int) -> None:
+        self.state = State.LINKING
+        self.length_bytes = sum(source.length for source in sources)
+        self._attempt = attempt
+        self._sources = sources
+        self._head_start_id = head_start_id
+        self._storing_worker: WorkerAddress | None = None
 
     @property
-    def length(self) -> int:
-        return sum(source.length for source in self.sources)
+    def may_be_stored(self) -> bool:
+        return self.state is State.PUBLISHING
 
-    @property
-    def timeout_s(self) -> float:
-        return STORED_WITHIN_S + self.length / STORED_BYTES_PER_S
+    async def link(self) -> None:
+        """Commit the blocks under the ids of the new file. Raises like `AsyncFileWriter.link`."""
+        attempt, sources, file = self._attempt, self._sources, self._attempt.file
+        size, block_size = common_block_size([source.length for source in sources]) or 0, attempt.block_size_bytes
+        if not (attempt.options.is_cached and (size == block_size or (len(sources) == 1 and 0 < size < block_size))):
+            raise InvalidArgument(
+                f"{file.path} cannot be made of these blocks: all but the last must have {block_size} bytes, and the "
+                "file must be cached."
+            )
+        if file.only_block_id is None or not file.options.withAllBlocks:
+            raise Unimplemented(f"The master has not given {file.path} its {len(sources)} blocks at once.")
+        if attempt.options.is_through:
+            self._storing_worker = await worker_with_all(attempt.context, sources, attempt.workers.policy)
+        timeout_s = attempt.limits.data_timeout_s
+        await link_all(attempt.context, file.only_block_id, sources, attempt.options.replicas, timeout_s)
+        self.state = State.LINKED
+
+    async def finish(self) -> str | None:
+        attempt, address = self._attempt, self._storing_worker
+        if address is None:
+            return None
+        request = block_link_pb2.StoreBlocksRequest(
+            command=attempt.ufs_command(),
+            blockIds=[source.block_id for source in self._sources],
+            length=self.length_bytes,
+            headStart=self._head_start_id,
+        )
+        timeout_s = STORED_WITHIN_S + self.length_bytes / STORED_BYTES_PER_S
+        self.state = State.PUBLISHING
+        with attempt.workers.step(address, timeout_s, publishes=True):
+            reply = await attempt.context.channel(address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, timeout_s)
+        return str(reply.contentHash) or None
+
+    def cancel(self) -> None:
+        """Do nothing: no stream is open, and the master frees the linked blocks with the file."""
 
 
 def common_block_size(lengths: Sequence[int]) -> int | None:
@@ -110,18 +158,6 @@ async def worker_with_all(context: Context, sources: Sequence[BlockInfo], policy
         if candidates := [each for each in await context.workers(fresh=fresh) if each.address in common]:
             return policy.pick(candidates, context.settings.locality).address
     raise BlockHasNoCopy(f"No live worker has all {len(sources)} blocks from {sources[0].block_id} on.")
-
-
-async def store(context: Context, blocks: Stored, command: Any) -> str | None:
-    """Write and publish a file of the under storage; return its content hash, if the storage has one."""
-    request = block_link_pb2.StoreBlocksRequest(
-        command=command,
-        blockIds=[source.block_id for source in blocks.sources],
-        length=blocks.length,
-        headStart=blocks.head_start_id,
-    )
-    reply = await context.channel(blocks.address).unary(method(BLOCK_LINKS, "StoreBlocks"), request, blocks.timeout_s)
-    return str(reply.contentHash) or None
 
 
 async def store_ahead(

@@ -1,8 +1,8 @@
 """Writing one block, or one file of the under storage: as a stream to a worker, or straight into the worker's file.
 
-A remote stream: a command says what is written, chunks follow without acknowledgement, a half-close commits, a
-cancel drops everything. A local block: the worker makes an empty file and says where, the client writes it and asks
-for more space before it needs it; half-close and cancel mean the same.
+A stream begins with a command that says what is written. Once the worker has confirmed it, chunks follow without
+acknowledgement. A half-close commits, and a cancel drops everything. For a local block, the worker makes an empty file
+and says where it is; the client writes it, and asks for more space before it needs it.
 """
 
 from __future__ import annotations
@@ -14,13 +14,12 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple, Protocol
 
-from pyalluxio.client.read.block_reader import INLINE_BYTES_MAX, WORKER
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import SMALL_BLOCKS
+from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
 
 # A local writer that does not know its length reserves this much, and doubles that by steps of up to the second size.
 RESERVE_BYTES_MIN, RESERVE_MORE_BYTES_MAX = 1 << 20, 8 << 20
@@ -78,14 +77,20 @@ class RemoteWriter:
 
     @classmethod
     async def open(cls, channel: Channel, command: Any, limits: WriteLimits) -> RemoteWriter:
-        """Send the command; the worker's refusal, if any, arrives with a later write or the flush."""
+        """Send the command, and wait until the worker has accepted it.
+
+        So a worker that is full or out of descriptors refuses before any byte is sent, and the caller loses nothing.
+        """
         stream = await channel.stream(method(WORKER, "WriteBlock"))
+        writer = cls(stream, command, limits)
         try:
-            await stream.write(block_worker_pb2.WriteRequest(command=command))
+            async with writer._sending():
+                await stream.write(block_worker_pb2.WriteRequest(command=command))
+            await writer.confirm(limits.data_timeout_s)
         except BaseException:
             stream.cancel()
             raise
-        return cls(stream, command, limits)
+        return writer
 
     async def write(self, data: memoryview) -> None:
         """Send bytes; returns once flow control has taken them."""
@@ -142,15 +147,15 @@ class RemoteWriter:
     async def flush(self) -> None:
         """Wait until the worker has written everything sent so far."""
         if self.position:
-            await self.confirm()
+            await self.confirm(self._limits.flush_timeout_s)
 
-    async def confirm(self) -> None:
+    async def confirm(self, timeout_s: float) -> None:
         """Flush, and wait for the worker's answer also if nothing was sent."""
         command = block_worker_pb2.WriteRequestCommand()
         command.CopyFrom(self._command)
         command.offset, command.flush = self.position, True
         try:
-            async with asyncio.timeout(self._limits.flush_timeout_s):
+            async with asyncio.timeout(timeout_s):
                 await self._stream.write(block_worker_pb2.WriteRequest(command=command))
                 while await self._written_to() != self.position:
                     pass
@@ -158,7 +163,7 @@ class RemoteWriter:
             raise _not_cancelled(error) from error
         except TimeoutError:
             self._stream.cancel()
-            raise DeadlineExceeded(f"A flush at byte {self.position} took too long.") from None
+            raise DeadlineExceeded(f"The worker did not confirm byte {self.position} in {timeout_s:g} s.") from None
 
     async def close(self) -> None:
         """Commit; when this returns, the worker has reported the block or file to the master."""

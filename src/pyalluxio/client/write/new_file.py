@@ -78,6 +78,11 @@ class NewFile(NamedTuple):
         """Whether the file is to replace another one, which is still at `path`."""
         return self.created.path != self.path
 
+    @property
+    def length_bytes(self) -> int | None:
+        """The length that the writer has announced, if it has."""
+        return int(self.options.lengthBytes) if self.options.HasField("lengthBytes") else None
+
     def status(self) -> FileInfo:
         """Return the status with the names that the file will have."""
         if not self.is_beside:

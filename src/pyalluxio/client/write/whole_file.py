@@ -11,18 +11,15 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
+from pyalluxio.client.write import placement
 from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.write.file_writer import AsyncFileWriter
 
 log = logging.getLogger(__name__)
-
-# Each time at least one more worker was lost: after so many something else is wrong.
-TRIES_MAX = 4
-# If no worker is left and they may be restarting, the pauses before further attempts are 1, 2 and 3 times this.
-RESTART_PAUSE_S = 1.0
 
 
 class Files(Protocol):
@@ -46,9 +43,10 @@ async def write_whole(
 
     Raises:  the error of the last attempt.
     """
-    tries_left = TRIES_MAX
+    # Each attempt loses at least one more worker, or follows a pause: after a few, something else is wrong.
+    retry = Retry(placement.RESTARTS)
     while True:
-        known, file.can_start_over = file.failed_workers, tries_left > 1
+        known, file.can_start_over = file.failed_workers, retry.attempts + 1 < retry.policy.attempts_max
         try:
             async with file:
                 await fill(file)
@@ -62,8 +60,8 @@ async def write_whole(
                 # A worker that was too full for its block may still store it.
                 file = await fs.create_file(file.status.path, **wanted, avoid=known)
                 continue
-            tries_left -= 1
-            may_help = bool(tries_left) and avoid > known
+            pause_s = retry.delay_s()
+            may_help = pause_s is not None and avoid > known
             if may_help and not await file.has_other_workers():
                 may_help = file.may_be_restarting(error)
                 avoid = frozenset()
@@ -76,8 +74,8 @@ async def write_whole(
                     # Most likely for the same reason, such as an under storage that is down: report that one.
                     raise error from None
             log.warning("Writing %s again, since a worker failed: %s", file.status.path, error)
-            if not avoid:
-                await asyncio.sleep(RESTART_PAUSE_S * (TRIES_MAX - tries_left))
+            if pause_s and not avoid:
+                await asyncio.sleep(pause_s)
         file = await fs.create_file(file.status.path, **wanted, avoid=avoid)
 
 

@@ -276,7 +276,12 @@ class NewBlock:
             await there.write(data)
 
     async def flush(self) -> None:
-        """Do nothing: written bytes are already in their target."""
+        """Open the block's file if no byte has done that yet, so that a client learns of EMFILE before it sends any.
+
+        Bytes that were written are already in their target.
+        """
+        if self.writer is not None and not self.writer.position:
+            await self.writer.descriptor()
 
     async def commit(self) -> str | None:
         if self.writer is None:

@@ -15,7 +15,7 @@ from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
 
 
 class UfsFile:
-    """A file of the under storage, created with its first byte or, empty, at the end."""
+    """A file of the under storage, created by the first write, flush or commit."""
 
     def __init__(
         self,
@@ -75,7 +75,12 @@ class UfsFile:
         return True
 
     async def flush(self) -> None:
-        """Do nothing: the file is only published when it is complete."""
+        """Open the file if no byte has done that yet, so that a client learns of EMFILE before it sends any.
+
+        Nothing is synced: the file is only published when it is complete.
+        """
+        if self._writer is None:
+            self._writer = await self._create()
 
     async def commit(self) -> str | None:
         if self._writer is None:

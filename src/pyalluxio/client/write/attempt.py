@@ -1,0 +1,184 @@
+"""One attempt to write a file: its options, its workers, and the calls of the master that all plans share.
+
+A file that replaces another one is written beside it, at a temporary path that is hidden from listings, and renamed
+over the old one when it is complete. While it is open it is renewed, so that the master can distinguish a slow writer
+from a dead one (`client/masters/renewals.py`). An abandoned file is deleted. Official masters support neither: they
+delete the old file first, and keep the incomplete one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pyalluxio.client import options as request_options
+from pyalluxio.client.write.block_writer import WriteLimits, ufs_file_command
+from pyalluxio.client.write.new_file import NewFile
+from pyalluxio.client.write.placement import Placement
+from pyalluxio.client.write.plan import WRITTEN_THROUGH
+from pyalluxio.errors import AlreadyExists, NotFound, ResourceExhausted
+
+if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
+    from pyalluxio.client.file_info import WorkerAddress
+    from pyalluxio.client.policy import Policy
+
+
+class WriteOptions(NamedTuple):
+    """Where the content of a file goes.
+
+    MUST_CACHE, TRY_CACHE    to blocks
+    CACHE_THROUGH            to blocks and the under storage; if the blocks fail, the file goes on without them
+    THROUGH                  to the under storage
+    ASYNC_THROUGH            to pinned blocks; the master persists the file after it is complete
+    """
+
+    write_type: str
+    replicas: int = 1
+    persistence_wait_ms: int = 0
+    policy: Policy | None = None
+    avoid: Collection[WorkerAddress] = ()
+
+    @property
+    def is_cached(self) -> bool:
+        return self.write_type != "THROUGH"
+
+    @property
+    def is_through(self) -> bool:
+        return self.write_type in WRITTEN_THROUGH
+
+    @property
+    def may_overflow(self) -> bool:
+        """Whether a worker may put a block into the under storage if it has no space for it."""
+        return self.write_type == "ASYNC_THROUGH"
+
+
+class Attempt:
+    """A new file from its creation to its completion or deletion.
+
+    expected_bytes  the length that the file will probably have
+    is_refused      the master had only reserved the file, and it cannot be created that way any more
+    """
+
+    def __init__(self, context: Context, file: NewFile, options: WriteOptions) -> None:
+        self.context = context
+        self.file = file
+        self.options = options
+        self.settings = settings = context.settings_at(file.path)
+        self.limits = WriteLimits(
+            settings.writer_chunk_bytes, settings.write_timeout_s, settings.flush_timeout_s, settings.close_timeout_s
+        )
+        self.workers = Placement(context, settings, file.path, options.policy or settings.write_policy, options.avoid)
+        self.expected_bytes = file.length_bytes
+        self.is_refused = False
+        self._may_exist = not file.is_deferred
+        self._renew()
+
+    @property
+    def block_size_bytes(self) -> int:
+        return self.file.created.block_size_bytes
+
+    async def block_id(self, number: int, *, length_bytes: int | None = None, may_begin_again: bool = False) -> int:
+        """Return the id of a block, and add it to the file unless the master did that when it created the file.
+
+        length_bytes     of a file that has only this block; the worker's commit then needs no journal entry
+        may_begin_again  no worker has anything of the file yet, so it can be created again if the master deleted it
+        """
+        if number == 0 and self.file.only_block_id is not None:
+            return self.file.only_block_id
+        created = self.file.created
+        options = request_options.new_block(self.settings.defaults, created.file_id, length_bytes)
+        try:
+            block_id = await self.context.master.new_block_id(created.path, number, options)
+        except NotFound:
+            if not (may_begin_again and await self._begin_again()):
+                raise
+            return await self.block_id(number, length_bytes=length_bytes)
+        if number == 0:
+            self.file = self.file._replace(only_block_id=block_id)  # another plan may take over
+        return block_id
+
+    async def _begin_again(self) -> bool:
+        """Create a temporary file again; return whether that was possible.
+
+        After a long sleep of the computer the master considers the writer dead. If the file to be replaced is missing
+        as well, its directory was deleted and must not be created again.
+        """
+        file = self.file
+        if not file.is_beside:
+            return False
+        try:
+            await self.context.master.get_status(file.path, request_options.get_status(self.settings.defaults))
+        except NotFound:
+            return False
+        file.options.commonOptions.operationId.CopyFrom(request_options.operation_id())
+        self.file = await NewFile.create(self.context, file.path, file.options)
+        self._renew()
+        return True
+
+    def check_may_overflow(self) -> None:
+        """Raise ResourceExhausted if the file is only reserved: a block cannot overflow before its file exists."""
+        if self.file.is_deferred:
+            self.is_refused = True
+            raise ResourceExhausted(f"Cannot write {self.file.path}: no worker has space for it.")
+
+    def ufs_command(self) -> Any:
+        """Return the command that opens the file in the under storage."""
+        status = self.file.created
+        return ufs_file_command(
+            ufs_path=status.ufs_path,
+            mount_id=status.mount_id,
+            owner=status.owner,
+            group=status.group,
+            mode=status.mode,
+            file_id=status.file_id,
+        )
+
+    async def complete(self, length_bytes: int, content_hash: str | None, xattr: Mapping[str, bytes]) -> None:
+        """Complete the file with these extended attributes, and give it its path if it was written beside it."""
+        master, file, defaults = self.context.master, self.file, self.settings.defaults
+        created, wait_ms = file.created, self.options.persistence_wait_ms
+        completing = request_options.complete_file(
+            defaults,
+            ufs_length=length_bytes if self.options.is_through else None,
+            content_hash=content_hash,
+            file_id=created.file_id,
+            persist=self.options.write_type == "ASYNC_THROUGH" and wait_ms != -1,
+            persistence_wait_ms=wait_ms,
+            xattr=xattr,
+        )
+        renaming = request_options.replace_file(file.options) if file.is_beside else None
+        if renaming is not None and file.is_deferred:
+            request_options.announce_rename(completing, created.path, file.path, renaming)
+        if xattr and not file.knows_ids:
+            # Such a master ignores the attributes in CompleteFile. Set afterwards, they would be lost in a crash.
+            await self._set_xattr(xattr)
+        self._may_exist = True
+        try:
+            took_xattr = await master.complete_file(created.path, completing)
+        except (NotFound, AlreadyExists):
+            self.is_refused = file.is_deferred
+            raise
+        if xattr and file.knows_ids and not took_xattr:  # an official master leads by now
+            await self._set_xattr(xattr)
+        if renaming is not None and not await master.rename(created.path, file.path, renaming):
+            # An official master leads by now, which has left the file the time to live of a temporary one.
+            common = file.options.commonOptions
+            await master.set_attribute(file.path, request_options.set_ttl(defaults, common.ttl, common.ttlAction))
+
+    async def _set_xattr(self, xattr: Mapping[str, bytes]) -> None:
+        options = request_options.set_attribute(self.settings.defaults, xattr=xattr)
+        await self.context.master.set_attribute(self.file.created.path, options)
+
+    async def remove(self, *, may_be_stored: bool) -> bool:
+        """Delete the unfinished file; return whether it is certain to be gone."""
+        return await self.file.remove(self.context, may_be_stored=may_be_stored) or not self._may_exist
+
+    def _renew(self) -> None:
+        if self.file.is_beside:
+            self.context.renewals.add(self, self.file.created, self.settings.defaults)
+
+    def end(self) -> None:
+        """Stop renewing the file, which is complete or given up."""
+        if self.file.is_beside:
+            self.context.renewals.remove(self)

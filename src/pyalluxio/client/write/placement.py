@@ -1,0 +1,167 @@
+"""Chooses the workers for one file, and remembers those that have failed it.
+
+A block, or the stream to the under storage, is opened on the worker that the policy picks. If that one is dead, silent
+or full, the next one is tried. When none is left, the writer waits in two cases, and then tries all of them again:
+
+- A worker has run out of file descriptors. It is healthy otherwise, so the writer waits as long as for a master.
+- The workers may be restarting in turn, as in a rolling upgrade. That takes a few seconds.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, TypeVar
+
+from pyalluxio.client.policy import Policy, worker_for_block
+from pyalluxio.errors import AlluxioError, Status, from_status
+from pyalluxio.retry import RESTARTING, TRANSIENT, Retry, RetryPolicy
+
+if TYPE_CHECKING:
+    from pyalluxio.client.context import Context
+    from pyalluxio.client.file_info import WorkerAddress
+    from pyalluxio.client.settings import Settings
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+# Four attempts within about six seconds.
+RESTARTS = RetryPolicy.counted(4, 2_000, 3_000)
+_ANOTHER_WORKER = RESTARTING | TRANSIENT
+
+
+def lacks_descriptors(error: AlluxioError) -> bool:
+    """Return whether a worker has failed with EMFILE or ENFILE.
+
+    The status is that of a dead worker, too. The text tells them apart: it has the system's own words for these errors,
+    whether the worker opened a block or a file of the under storage, and whatever its version is.
+    """
+    return error.status is Status.UNAVAILABLE and "too many open files" in str(error).lower()
+
+
+class Placement:
+    """The workers of one file.
+
+    failed          those that were found dead, silent or full, and those that the caller wants to avoid
+    can_start_over  the caller writes the file again if a worker fails
+    """
+
+    def __init__(
+        self, context: Context, settings: Settings, path: str, policy: Policy, avoid: Collection[WorkerAddress]
+    ) -> None:
+        self.policy = policy
+        self.failed = set(avoid)
+        self.can_start_over = False
+        self._context = context
+        self._settings = settings
+        self._path = path
+        self._avoided = frozenset(avoid)
+        self._shortage: Retry | None = None  # the wait for descriptors, until a worker has some again
+
+    async def open(
+        self,
+        open_on: Callable[[WorkerAddress], Awaitable[T]],
+        size_bytes: int,
+        *,
+        used: Collection[WorkerAddress] = (),
+        is_needed: bool = True,
+        survives_restart: bool = True,
+        when_full: Callable[[WorkerAddress], Awaitable[T]] | None = None,
+    ) -> T:
+        """Return the result of `open_on` for the first worker on which it succeeds.
+
+        size_bytes        the capacity that a worker needs
+        used              workers that have a replica of this block already
+        is_needed         False if the file can do without this step, which then never waits
+        survives_restart  False if waiting for a restart is useless, since that ends the file's other streams
+        when_full         the last resort for a full worker, if no other one is left
+
+        Raises:   the error of a worker, or Unavailable if none could be tried.
+        """
+        failure: AlluxioError | None = None
+        full: WorkerAddress | None = None
+        restarts: Retry | None = None
+        while True:
+            workers = await self._context.answering_workers(self.failed, fresh=failure is not None)
+            try:
+                excluded = self.failed.union(used)
+                address = worker_for_block(workers, size_bytes, self._settings.locality, self.policy, excluded)
+            except AlluxioError as none_left:
+                if full is not None and when_full is not None:
+                    self.failed.discard(full)
+                    with self.step(full, self._settings.write_timeout_s):
+                        return await when_full(full)
+                if failure is None:
+                    raise
+                restarts = restarts or Retry(RESTARTS)
+                if not (is_needed and await self._wait(failure, restarts if survives_restart else None)):
+                    # A worker knows only blocks, so its error does not name the file.
+                    raise from_status(failure.status, f"Cannot write {self._path}: {failure}") from none_left
+                self.forget_failures()
+                continue
+            try:
+                with self._context.silent.waiting(self._path, address, self._settings.write_timeout_s, self._is_usable):
+                    opened = await open_on(address)
+            except AlluxioError as error:
+                if error.status not in _ANOTHER_WORKER:
+                    raise
+                log.info("The worker at %s cannot take %s: %s", address, self._path, error)
+                # Of the errors in one round, a lack of descriptors counts most: it is the one that will pass.
+                if failure is None or self.failed <= self._avoided or not lacks_descriptors(failure):
+                    failure = error
+                self.failed.add(address)
+                if error.status is Status.RESOURCE_EXHAUSTED:
+                    full = full or address
+            else:
+                self._shortage = None
+                return opened
+
+    async def _wait(self, failure: AlluxioError, restarts: Retry | None) -> bool:
+        """Pause before all workers are tried again; return False at once if that cannot help."""
+        if lacks_descriptors(failure):
+            if self._shortage is None:
+                log.warning("%s waits for a worker that has too many open files: %s", self._path, failure)
+                self._shortage = self._context.master.retry()
+            return await self._shortage.wait(failure)
+        if restarts is None or not self.may_recover(failure):
+            return False
+        log.warning("%s waits for the workers, which may be restarting: %s", self._path, failure)
+        return await restarts.wait()
+
+    def may_recover(self, error: AlluxioError) -> bool:
+        """Return whether waiting may help against this error of a worker.
+
+        For a restart, the other workers need not have failed: one that is about to stop leaves the master's list first.
+        """
+        if lacks_descriptors(error):
+            return self._shortage is None  # otherwise this file has waited until its deadline
+        return error.status in RESTARTING and self._context.has_seen_several_workers
+
+    def forget_failures(self) -> None:
+        """Give all workers another chance, except those to avoid."""
+        self.failed &= self._avoided
+
+    async def has_other_workers(self) -> bool:
+        """Return whether there is a live worker that has not failed."""
+        return any(self._is_usable(worker.address) for worker in await self._context.workers(fresh=True))
+
+    def _is_usable(self, address: WorkerAddress) -> bool:
+        return address not in self.failed
+
+    @contextmanager
+    def step(self, address: WorkerAddress, timeout_s: float, *, publishes: bool = False) -> Iterator[None]:
+        """Watch a step on a worker that has a part of the file, and remember the worker if it fails.
+
+        A silent worker may just be paused, so it is only left if the file can be written again. One that publishes the
+        file is never left: when it wakes up, it could replace a newer file.
+        """
+        can_take_over = self._is_usable if self.can_start_over and not publishes else None
+        try:
+            with self._context.silent.waiting(self._path, address, timeout_s, can_take_over):
+                yield
+        except AlluxioError as error:
+            if error.status in _ANOTHER_WORKER:
+                self.failed.add(address)
+            raise

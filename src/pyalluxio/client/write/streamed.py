@@ -1,0 +1,305 @@
+"""The streamed plan, which is the protocol of Alluxio 2.9: it works for every file and with every server.
+
+    CACHING --> COMMITTING --> PUBLISHING, if it is written through
+       |            |              ^
+       +------------+-> UNCACHED --+       a THROUGH file begins here
+
+Each replica of a block has its own stream, or on the worker's host its own file. A full block is flushed at once and
+committed when the file is closed: committed earlier, it could be evicted before the file is complete. Only the oldest
+of very many blocks are committed earlier, since each holds a stream open. If the worker that stores the file has the
+block in memory on this host, it reads the bytes from there, and they are not sent a second time.
+
+A full worker lets the writer wait until other files are persisted. If that cannot help, a block of an ASYNC_THROUGH
+file is sent as a stream, and the worker puts it into the under storage.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Sequence
+from enum import Enum
+from functools import partial
+from typing import TYPE_CHECKING
+
+from pyalluxio.client.write.block_writer import BlockWriter, LocalBlockWriter, RemoteWriter, Space, block_command
+from pyalluxio.errors import AlluxioError, ResourceExhausted
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import WorkerAddress
+    from pyalluxio.client.write.attempt import Attempt
+
+log = logging.getLogger(__name__)
+
+BLOCKS_OPEN_MAX = 64
+
+
+class State(Enum):
+    """How far a streamed file is."""
+
+    CACHING = "bytes go to blocks, and to the under storage if the file is written through"
+    UNCACHED = "bytes go to the under storage only"
+    COMMITTING = "all bytes are sent, and the workers commit the blocks"
+    PUBLISHING = "a worker was told to publish the file in the under storage"
+
+
+class StreamedWrite:
+    """A file of any length; `position` counts the bytes that were sent."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.state = State.CACHING if attempt.options.is_cached else State.UNCACHED
+        self.position = 0
+        self._attempt = attempt
+        self._current: list[_Replica] = []  # of the block that is being filled
+        self._filled: list[list[_Replica]] = []  # of the full blocks that are not committed yet
+        self._storage: StorageStream | None = None
+        self._source_id: int | None = None  # the latest block, if the worker that stores the file can read it
+
+    @property
+    def may_be_stored(self) -> bool:
+        return self.state is State.PUBLISHING
+
+    async def open_storage(self) -> StorageStream | None:
+        """Return the stream to the under storage, which the first call opens; None unless it is written through."""
+        if self._storage is None and self._attempt.options.is_through:
+            self._storage = await StorageStream.open(self._attempt)
+        return self._storage
+
+    async def write(self, data: memoryview) -> None:
+        """Append bytes."""
+        storage, block_size = await self.open_storage(), self._attempt.block_size_bytes
+        while data:
+            part, offset = data, self.position % block_size
+            if self.state is State.CACHING:
+                part = data[: block_size - offset]
+                await self._caching(self._write_to_block(part))
+            if storage is not None and self._source_id is not None:
+                await storage.copy(part, self._source_id, offset)
+            elif storage is not None:
+                await storage.write(part)
+            self.position += len(part)
+            data = data[len(part) :]
+
+    async def flush(self) -> None:
+        """Wait until workers and under storage have everything written so far."""
+        await self._caching(_all([replica.flush() for replica in self._current]))
+        if self._storage is not None:
+            await self._storage.flush()
+
+    async def finish(self) -> str | None:
+        if self.state is State.CACHING:
+            self.state = State.COMMITTING
+            await self._caching(_all([each.commit() for block in (*self._filled, self._current) for each in block]))
+        storage = await self.open_storage()
+        if storage is None:
+            return None
+        await storage.prepare()
+        self.state = State.PUBLISHING
+        return await storage.publish()
+
+    def cancel(self) -> None:
+        self._cancel_blocks()
+        if self._storage is not None:
+            self._storage.cancel()
+
+    async def _caching(self, step: Awaitable[None]) -> None:
+        """Await a step on blocks. Its failure fails the file, unless the under storage gets the bytes, too."""
+        try:
+            await step
+        except AlluxioError as error:
+            if not self._attempt.options.is_through:
+                raise
+            path = self._attempt.file.path
+            log.warning("%s is written to the under storage only, caching it failed: %s", path, error)
+            self.state = State.UNCACHED
+            self._cancel_blocks()
+
+    async def _write_to_block(self, part: memoryview) -> None:
+        if not self._current:
+            await self._open_block()
+        await _all([replica.write(part) for replica in self._current])
+        if (self.position + len(part)) % self._attempt.block_size_bytes == 0:
+            await _all([replica.flush() for replica in self._current])
+            self._filled.append(self._current)
+            self._current = []
+            if len(self._filled) > BLOCKS_OPEN_MAX:
+                await _all([replica.commit() for replica in self._filled.pop(0)])
+
+    async def _open_block(self) -> None:
+        """Open the next block on as many workers as it shall have replicas; only the first replica is required."""
+        attempt, options = self._attempt, self._attempt.options
+        number = self.position // attempt.block_size_bytes
+        block_id = await attempt.block_id(number, may_begin_again=number == 0 and self._storage is None)
+        space, self._source_id = self._space(), None
+        while len(self._current) < options.replicas:
+            is_first = not self._current
+            overflow = partial(_Replica.overflowing, attempt, block_id, space)
+            try:
+                replica = await attempt.workers.open(
+                    partial(_Replica.open, attempt, block_id, space),
+                    attempt.block_size_bytes,
+                    used=[replica.address for replica in self._current],
+                    is_needed=is_first and not options.is_through,
+                    survives_restart=number == 0 and not attempt.workers.can_start_over,
+                    when_full=overflow if is_first and options.may_overflow else None,
+                )
+            except AlluxioError as error:
+                if is_first:
+                    raise
+                log.warning("Block %d has %d of %d copies: %s", block_id, len(self._current), options.replicas, error)
+                return
+            self._current.append(replica)
+            if self._storage is not None and self._storage.address == replica.address and replica.is_source:
+                self._source_id = block_id
+
+    def _space(self) -> Space:
+        """Return the space for the block that begins at the position."""
+        attempt, expected_bytes = self._attempt, self._attempt.expected_bytes
+        planned_bytes = min(attempt.block_size_bytes, attempt.settings.reserve_bytes)
+        if expected_bytes is None or expected_bytes <= self.position:
+            return Space(planned_bytes)
+        return Space(min(planned_bytes, expected_bytes - self.position), expected_bytes)
+
+    def _cancel_blocks(self) -> None:
+        for block in (*self._filled, self._current):
+            for replica in block:
+                replica.cancel()
+        self._filled, self._current, self._source_id = [], [], None
+
+
+class _Replica:
+    """One block on one worker."""
+
+    def __init__(
+        self, attempt: Attempt, block_id: int, space: Space, address: WorkerAddress, writer: BlockWriter
+    ) -> None:
+        self.address = address
+        self._attempt = attempt
+        self._block_id = block_id
+        self._space = space
+        self._writer = writer
+
+    @classmethod
+    async def open(cls, attempt: Attempt, block_id: int, space: Space, address: WorkerAddress) -> _Replica:
+        """Begin a block in the worker's file if the worker is on this host, else as a stream."""
+        context, settings = attempt.context, attempt.settings
+        writer: BlockWriter | None = None
+        if context.may_short_circuit(address, settings):
+            try:
+                writer = await LocalBlockWriter.open(
+                    context.channel(address),
+                    block_id,
+                    tier=settings.defaults.write_tier,
+                    medium=settings.target_media,
+                    pin=attempt.options.may_overflow,
+                    space=space,
+                    limits=attempt.limits,
+                    count=context.moved.written,
+                )
+            except AlluxioError:
+                raise
+            except OSError as error:
+                context.short_circuit_failed(address, error)
+        return cls(attempt, block_id, space, address, writer or await _block_stream(attempt, block_id, space, address))
+
+    @classmethod
+    async def overflowing(cls, attempt: Attempt, block_id: int, space: Space, address: WorkerAddress) -> _Replica:
+        """Begin a block on a full worker, which passes a stream on to the under storage."""
+        attempt.check_may_overflow()
+        return cls(attempt, block_id, space, address, await _block_stream(attempt, block_id, space, address))
+
+    @property
+    def is_source(self) -> bool:
+        """Whether its worker can read the bytes from the unfinished block."""
+        return isinstance(self._writer, LocalBlockWriter) and self._writer.is_source
+
+    async def write(self, data: memoryview) -> None:
+        attempt, writer = self._attempt, self._writer
+        with attempt.workers.step(self.address, attempt.limits.data_timeout_s):
+            try:
+                await writer.write(data)
+            except ResourceExhausted:
+                if not (attempt.options.may_overflow and isinstance(writer, LocalBlockWriter) and writer.is_refused):
+                    raise
+                # The worker has no more space for its file, so the block starts again as a stream that can overflow.
+                try:
+                    self._writer = stream = await _block_stream(attempt, self._block_id, self._space, self.address)
+                    await writer.pass_to(stream)
+                finally:
+                    writer.cancel()
+                await stream.write(data)
+
+    async def flush(self) -> None:
+        with self._attempt.workers.step(self.address, self._attempt.limits.flush_timeout_s):
+            await self._writer.flush()
+
+    async def commit(self) -> None:
+        with self._attempt.workers.step(self.address, self._attempt.limits.close_timeout_s):
+            await self._writer.close()
+
+    def cancel(self) -> None:
+        self._writer.cancel()
+
+
+async def _block_stream(attempt: Attempt, block_id: int, space: Space, address: WorkerAddress) -> RemoteWriter:
+    tier, medium = attempt.settings.defaults.write_tier, attempt.settings.target_media
+    command = block_command(block_id, tier=tier, medium=medium, pin=attempt.options.may_overflow, space=space)
+    return await RemoteWriter.open(attempt.context.channel(address), command, attempt.limits)
+
+
+class StorageStream:
+    """The file in the under storage, written through one worker. It has a temporary name until it is published."""
+
+    def __init__(self, attempt: Attempt, address: WorkerAddress, writer: RemoteWriter) -> None:
+        self._workers = attempt.workers
+        self._limits = attempt.limits
+        self.address = address
+        self._writer = writer
+
+    @classmethod
+    async def open(cls, attempt: Attempt) -> StorageStream:
+        async def open_on(address: WorkerAddress) -> StorageStream:
+            channel = attempt.context.channel(address)
+            return cls(attempt, address, await RemoteWriter.open(channel, attempt.ufs_command(), attempt.limits))
+
+        attempt.workers.forget_failures()  # a worker that is too full for a block can still store the file
+        return await attempt.workers.open(open_on, 0)
+
+    async def write(self, data: memoryview) -> None:
+        with self._workers.step(self.address, self._limits.data_timeout_s):
+            await self._writer.write(data)
+
+    async def copy(self, data: memoryview, block_id: int, offset: int) -> None:
+        """Append bytes that the worker has at `offset` in an unfinished block."""
+        with self._workers.step(self.address, self._limits.data_timeout_s):
+            await self._writer.copy(data, block_id, offset)
+
+    async def flush(self) -> None:
+        with self._workers.step(self.address, self._limits.flush_timeout_s):
+            await self._writer.flush()
+
+    async def prepare(self) -> None:
+        """Check that the worker answers, if another one could take over: `publish` cannot leave a silent worker."""
+        if self._workers.can_start_over:
+            with self._workers.step(self.address, self._limits.flush_timeout_s):
+                await self._writer.confirm(self._limits.flush_timeout_s)
+
+    async def publish(self) -> str | None:
+        """Give the file its name; return its content hash, if the storage has one."""
+        with self._workers.step(self.address, self._limits.close_timeout_s, publishes=True):
+            await self._writer.close()
+        return self._writer.content_hash
+
+    def cancel(self) -> None:
+        self._writer.cancel()
+
+
+async def _all(steps: Sequence[Awaitable[None]]) -> None:
+    """Await all steps, at the same time if there are several; the first error is raised after all have ended."""
+    if len(steps) <= 1:
+        for step in steps:
+            await step
+        return
+    for result in await asyncio.gather(*steps, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
