@@ -11,7 +11,8 @@ A `RetryPolicy` holds the bounds, and a `Retry` counts the attempts of one call 
                 raise
 
 Pauses grow exponentially, and each is drawn from the upper half of its range, so that clients that failed together do
-not retry together. Code that keeps its own schedule, such as a queue of tasks, asks the policy for `pause_s`.
+not retry together. Code that keeps its own schedule, such as a queue of tasks, asks the policy for `pause_s`; a pure
+core, which may not draw random numbers, asks for `longest_pause_ms`.
 
 `is_retryable` judges an error by its status. What is worth repeating depends on what is called:
 
@@ -82,6 +83,7 @@ class RetryPolicy(NamedTuple):
     unreachable_max_ms  an earlier deadline that applies while no server responds at all
     attempts_max        how many attempts there are at most, including the first
     growth              the factor from one pause to the next
+    has_jitter          whether pauses are drawn at random; without it, a schedule is a pure function of the failures
     """
 
     base_ms: float = 50
@@ -90,6 +92,7 @@ class RetryPolicy(NamedTuple):
     unreachable_max_ms: int | None = None
     attempts_max: float = math.inf
     growth: int = 2
+    has_jitter: bool = True
 
     @classmethod
     def counted(cls, attempts_max: int, base_ms: float, sleep_max_ms: float, *, growth: int = 2) -> RetryPolicy:
@@ -101,9 +104,18 @@ class RetryPolicy(NamedTuple):
         """Return a policy for a server's background work, which no caller waits for and which must not be dropped."""
         return cls(base_ms, sleep_max_ms, math.inf)
 
+    def without_jitter(self) -> RetryPolicy:
+        """Return this policy with exact pauses, for work that few processes do, such as that of the leader."""
+        return self._replace(has_jitter=False)
+
+    def longest_pause_ms(self, failures: int) -> int:
+        """Return the upper end of the pause after this many failures in a row, counting from 1."""
+        return math.ceil(min(self.sleep_max_ms, self.base_ms * self.growth ** min(failures - 1, 20)))
+
     def pause_s(self, failures: int, random: Random = JITTER) -> float:
         """Return the pause after this many failures in a row, counting from 1."""
-        return _jittered_s(min(self.sleep_max_ms, self.base_ms * self.growth ** min(failures - 1, 20)), random)
+        longest_ms = self.longest_pause_ms(failures)
+        return _jittered_s(longest_ms, random) if self.has_jitter else longest_ms / 1000
 
 
 class Retry:

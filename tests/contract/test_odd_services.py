@@ -192,7 +192,7 @@ async def test_a_copy_outlasts_a_busy_service(
     odd: OddService, s3: S3Server, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One part of ten thousand that is refused a few times must not cost the others, which took hours."""
-    monkeypatch.setattr(multipart, "PART_PAUSES_S", (0.01, 0.01, 0.01))
+    monkeypatch.setattr(multipart, "PART_RETRIES", multipart.PART_RETRIES._replace(sleep_max_ms=10))
     odd.answer(copies_a_part, s3_error(503, "SlowDown"), times=3)
     store = ufs.open(f"s3://{bucket}", options(s3, odd, max_error_retry="0"))
     await put(store, "/large", bytes(LARGE))

@@ -11,14 +11,14 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from pyalluxio.master.jobs.bandwidth import SAVED_MS
 from pyalluxio.master.jobs.load_job import Block, FilePart, LoadJob
 from pyalluxio.master.jobs.scheduler import Batch, Limits, Scheduler
-from pyalluxio.master.jobs.task_queue import RETRY_PAUSES_MS, Refusal
+from pyalluxio.master.jobs.task_queue import RETRIES, Refusal
 
 LIMITS = Limits(batch_blocks=3, batch_bytes=100, batches_per_worker=2, batches=5)
 WORKERS = st.integers(1, 4)
 JOBS = st.sampled_from(["a1", "a2", "b1"])
 BYTES_PER_S = 1_000
 LONGEST = 150
-AGES_MS = 10 * max(RETRY_PAUSES_MS)
+AGES_MS = 10 * int(RETRIES.sleep_max_ms)
 
 
 class Loads(RuleBasedStateMachine):
@@ -77,7 +77,7 @@ class Loads(RuleBasedStateMachine):
                 self.sent_bytes += sum(lengths)
             self.out.append(batch)
 
-    @rule(passed_ms=st.integers(1, max(RETRY_PAUSES_MS)))
+    @rule(passed_ms=st.integers(1, int(RETRIES.sleep_max_ms)))
     def wait(self, passed_ms: int) -> None:
         self.now_ms += passed_ms
 
@@ -107,7 +107,7 @@ class Loads(RuleBasedStateMachine):
         on_the_way = [task.piece.block_id for batch in self.out for task in batch.tasks]
         assert len(on_the_way) == len(set(on_the_way)), "two workers load the same block"
         assert self.sent_bytes <= BYTES_PER_S * (self.now_ms + SAVED_MS) / 1000 + LONGEST
-        assert all(count <= len(RETRY_PAUSES_MS) + 1 for count in self.refusals.values())
+        assert all(count <= RETRIES.attempts_max for count in self.refusals.values())
 
     @invariant()
     def every_block_is_accounted_for(self) -> None:

@@ -151,3 +151,12 @@ async def test_the_deadline_follows_the_clock_of_the_event_loop(monkeypatch: pyt
             attempts += 1
             clock.now_s += 50
     assert attempts == 3
+
+
+def test_a_policy_without_jitter_has_exact_pauses_and_draws_no_random_numbers() -> None:
+    """A simulation of masters would not repeat from its seed if their schedules were random."""
+    policy, chance = RetryPolicy.counted(5, 1_000, 30_000, growth=4).without_jitter(), random.Random(1)
+    retry = Retry(policy, random=chance)
+    assert [retry.delay_s() for _ in range(5)] == [1, 4, 16, 30, None]
+    assert chance.getstate() == random.Random(1).getstate()
+    assert policy.longest_pause_ms(1_000_000) == 30_000

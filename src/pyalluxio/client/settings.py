@@ -10,9 +10,9 @@ import socket
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.policy import LocalFirst, Locality, Policy, policy_named
+from pyalluxio.retry import RetryPolicy
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -18,10 +18,10 @@ from pyalluxio.client.context import Context
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.leader import LeaderFinder, version_probe
 from pyalluxio.client.masters.master_client import CONFIGURATION, FILES, MasterClient
-from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.client.policy import Locality
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, NotLeader
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire import version_service
 from pyalluxio.wire.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, block_worker_pb2, common_pb2, meta_master_pb2

@@ -11,8 +11,8 @@ import pytest
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
-from pyalluxio.client.masters.retry import RetryPolicy
 from pyalluxio.errors import AlluxioError, Cancelled, NotLeader
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import method

@@ -19,7 +19,7 @@ from pyalluxio.errors import PermissionDenied
 from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.journal.transport.direct import handshake
 from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
-from pyalluxio.journal.transport.direct.links import PAUSE_MAX_S, Links, frame
+from pyalluxio.journal.transport.direct.links import DIAL_RETRIES, Links, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import AppendReply, Message, Peer, PeerId
 from pyalluxio.wire.tls import Tls
@@ -234,6 +234,6 @@ def test_a_peer_without_links_is_dialled_rarely_until_it_restarts() -> None:
         for peer in core.tick(now_s):
             attempts += 1
             core.dial_later(peer, now_s)
-    assert attempts < 3600 / PAUSE_MAX_S + 12
+    assert attempts < 3_600_000 / DIAL_RETRIES.sleep_max_ms + 12
     core.heard_of(B)
     assert core.tick(3599) == [B]

@@ -16,6 +16,7 @@ from pyalluxio.master.metastore.catch_up import CatchUp
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Snapshot
 from pyalluxio.raft.messages import Configuration
+from pyalluxio.retry import RetryPolicy
 from tests.unit.master.snapshot_chunks import chunks
 from tests.unit.master.test_durable_state import EVERYTHING, add_block, blocks, others_snapshot
 from tests.waiting import until
@@ -76,7 +77,9 @@ class Member:
         self.journal = FakeJournal()
         self.fetch = FakeFetch(tmp_path, self.state)
         self.replaced = 0
-        self.catch_up = CatchUp(self.state, self.journal, self.fetch, self._replaced, pause_s=0.01)
+        self.catch_up = CatchUp(
+            self.state, self.journal, self.fetch, self._replaced, retries=RetryPolicy.endless(10, 10_000)
+        )
 
     async def _replaced(self) -> None:
         self.replaced += 1

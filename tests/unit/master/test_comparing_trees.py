@@ -19,6 +19,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.options import Defaults
 from pyalluxio.errors import AlluxioError, FailedPrecondition, FileDoesNotExist, NotFound
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.interface import TreePage
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.fscommon_pb2 import ONE
@@ -170,7 +171,7 @@ async def test_syncs_that_run_on_the_master(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`loadMetadata -v2`: an ended one is remembered, a failed one is an error, a cancelled one stops."""
-    monkeypatch.setattr("pyalluxio.master.jobs.sync_run.PAUSES_S", (0.0,))
+    monkeypatch.setattr("pyalluxio.master.jobs.sync_run.RETRIES", RetryPolicy.counted(2, 0, 0))
     disk = Disk()
     async with disk.master() as cluster:
         master = NearMaster(cluster)

@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.master.jobs.file_job import LEFTOVERS_KEY, File, FileJob, PieceKind
 from pyalluxio.master.jobs.scheduler import Limits, Scheduler
-from pyalluxio.master.jobs.task_queue import RETRY_PAUSES_MS, Refusal
+from pyalluxio.master.jobs.task_queue import RETRIES, Refusal
 
 GONE = Refusal("the source has changed", 9)
 BUSY = Refusal("the storage is busy", 14, is_retryable=True)
@@ -96,8 +96,8 @@ def test_directories_that_stay_after_a_failure_are_not_another_failure() -> None
     job.read_to_end()
     (task,) = job.take(1, 0, 9, 1000, has_others=False)
     job.refused(task, BUSY, 0)
-    assert job.due_in_ms(0) == RETRY_PAUSES_MS[0]
-    (task,) = job.take(1, RETRY_PAUSES_MS[0], 9, 1000, has_others=False)
+    assert job.due_in_ms(0) == RETRIES.longest_pause_ms(1)
+    (task,) = job.take(1, RETRIES.longest_pause_ms(1), 9, 1000, has_others=False)
     job.refused(task, GONE, 0)
     (last,) = job.take(1, 0, 9, 1000, has_others=False)
     job.refused(last, Refusal("/a/1 is still there", 9), 0)

@@ -10,6 +10,7 @@ import pytest
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.master.periodic import TTL_ATTEMPTS_MAX
 from pyalluxio.master.persist import given_up_files
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, THROUGH, Disk, Harness
@@ -24,8 +25,7 @@ STORED = ["/data", "/data/d", "/data/d/f"]
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(given_up_files, "PAUSE_S_MIN", 0.001)
-    monkeypatch.setattr(given_up_files, "PAUSE_S_MAX", 0.01)
+    monkeypatch.setattr(given_up_files, "RETRIES", RetryPolicy.endless(1, 10))
 
 
 async def give_up(cluster: Harness, info: Any, **options: Any) -> None:

@@ -17,6 +17,7 @@ from pyalluxio.master.jobs.job_numbers import id_of, next_number, number_of
 from pyalluxio.master.jobs.task_queue import Failure, Refusal
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import OWNER, Disk, Harness, eventually, settle
 from tests.unit.master.test_loads import Workers, ended, report, stored_files, submit, workers
@@ -352,7 +353,7 @@ async def test_a_storage_that_is_down_does_not_hold_a_load_for_hours(
     workers: Workers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each folder was tried for 20 seconds: a tree of 1,000 took more than five hours to fail."""
-    monkeypatch.setattr(walk, "LIST_PAUSES_S", (0.0,))
+    monkeypatch.setattr(walk, "LIST_RETRIES", RetryPolicy.counted(2, 0, 0))
     disk = Disk()
     async with disk.master() as workers.cluster:
         cluster = workers.cluster
@@ -450,7 +451,7 @@ async def test_files_are_persisted_and_followed() -> None:
 
 async def test_metadata_are_compared(monkeypatch: pytest.MonkeyPatch) -> None:
     """Other programs write to the storage; a storage that is away for a minute does not end the job."""
-    monkeypatch.setattr(sync_run, "PAUSES_S", (0.01,) * 1000)
+    monkeypatch.setattr(sync_run, "RETRIES", RetryPolicy.counted(1000, 10, 10))
     disk = Disk()
     async with disk.master() as cluster:
         await stored_files(disk, "a", 3)

@@ -9,6 +9,7 @@ import pytest
 from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileDoesNotExist
 from pyalluxio.master.ops.live_writers import SILENT_MS, TAKEOVER_MS, WITHOUT_RENEWAL_MS
 from pyalluxio.master.persist import given_up_files
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity
@@ -22,7 +23,7 @@ MINUTE_MS = 60_000
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(given_up_files, "LOOK_INTERVAL_S", 0.01)
-    monkeypatch.setattr(given_up_files, "PAUSE_S_MIN", 0.001)
+    monkeypatch.setattr(given_up_files, "RETRIES", RetryPolicy.endless(1, 60_000))
 
 
 async def written_beside(cluster: Harness, path: str = "/d/f", **options: Any) -> Any:

@@ -6,7 +6,6 @@ from pyalluxio.master.persist.persist_queue import (
     EXAMINED_MAX,
     EXPIRED_MAX,
     ORDER_TIMEOUT_MS,
-    PAUSE_MS_MAX,
     PersistQueue,
 )
 
@@ -68,10 +67,10 @@ def test_failure_pauses_twice_as_long_each_time() -> None:
             now_ms += 500
         queue.failed(1, now_ms)
         pauses.append(now_ms - start_ms)
-        now_ms += PAUSE_MS_MAX
+        now_ms += 60_000
     assert pauses == sorted(pauses)
     assert pauses[0] == 1000
-    assert pauses[-1] == PAUSE_MS_MAX
+    assert pauses[-1] == 60_000
 
 
 def test_file_that_no_one_wants_does_not_hide_the_others() -> None:
@@ -153,3 +152,15 @@ def test_files_that_turn_out_to_be_gone_end_the_queue() -> None:
     queue.remove(2)
     assert queue.take(0, 10, queue.remove) == []
     assert len(queue) == 0
+
+
+def test_a_storage_that_refuses_is_asked_seldom_and_one_that_fails_soon() -> None:
+    """Each attempt at a full storage writes the whole file."""
+    queue = PersistQueue(DAY_MS)
+    queue.add(1, 0)
+    now_ms = 0
+    for is_refused, pause_s in ((False, 1), *((True, s) for s in (60, 120, 240, 480, 600)), (False, 60), (True, 60)):
+        queue.failed(1, now_ms, is_refused=is_refused)
+        now_ms += pause_s * 1000
+        assert all_of(queue, now_ms - 1) == []
+        assert all_of(queue, now_ms) == [1]

@@ -180,7 +180,7 @@ async def test_newest_snapshot_is_fetched_and_from_a_standby_if_it_can_be(tmp_pa
 
 async def test_broken_connection_goes_on_where_it_was(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """On a line that breaks every minute a large state would never arrive."""
-    monkeypatch.setattr(snapshot_fetch, "RETRY_INTERVAL_S", 0.01)
+    monkeypatch.setattr(snapshot_fetch, "RETRIES", snapshot_fetch.RETRIES._replace(sleep_max_ms=10))
     async with members(tmp_path, 1) as (sender,):
         sender.write_up_to(12, text_bytes=400_000)
         taken = sender.take()
@@ -238,7 +238,7 @@ async def test_next_master_is_asked_when_one_fails(
     trouble: Callable[[Member], Awaitable[None]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The one with the newest snapshot may be the one with the broken disk."""
-    monkeypatch.setattr(snapshot_fetch, "RETRY_INTERVAL_S", 0.01)
+    monkeypatch.setattr(snapshot_fetch, "RETRIES", snapshot_fetch.RETRIES._replace(sleep_max_ms=10))
     async with members(tmp_path, 2) as (good, bad):
         good.write_up_to(5)
         good.take()

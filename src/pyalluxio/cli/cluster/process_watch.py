@@ -7,13 +7,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError
+from pyalluxio.retry import RetryPolicy
 
 if TYPE_CHECKING:
     from pyalluxio.processes.local.local_process import LocalProcess
 
 LOOK_S = 2.0
 # A master that fails at once would fill its log.
-PAUSE_MAX_S = 60.0
+RETRIES = RetryPolicy.endless(4_000, 60_000).without_jitter()
 
 
 def watch(
@@ -26,15 +27,16 @@ def watch(
 
     The pause after a failed attempt doubles each time, up to a minute.
     """
-    pause_s = LOOK_S
+    failures = 0
     while True:
         if process.running() is None:
             try:
                 start()
             except AlluxioError as error:
-                pause_s = min(PAUSE_MAX_S, 2 * pause_s)
+                failures += 1
+                pause_s = RETRIES.pause_s(failures)
                 report(f"{error} Next attempt in {pause_s:.0f} s (Ctrl-C stops).")
                 sleep(pause_s)
                 continue
-        pause_s = LOOK_S
+        failures = 0
         sleep(LOOK_S)

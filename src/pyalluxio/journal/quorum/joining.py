@@ -30,6 +30,7 @@ from pyalluxio.journal.status import JournalStatus
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import CLIENT_SERVICE, REFUSED
 from pyalluxio.raft.messages import Peer
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.gen import raft_journal_pb2, ratis_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from pyalluxio.wire.tls import Tls, connect_async
@@ -42,8 +43,7 @@ ANSWER_TIMEOUT_S: Final = 60.0
 RETRY_S: Final = 0.5
 LOOK_S: Final = 0.25
 # After a refusal, a person has to act: the quorum must be free for other changes meanwhile. The pause doubles.
-REFUSED_S: Final = 1.0
-REFUSED_MAX_S: Final = 8.0
+REFUSED_RETRIES: Final = RetryPolicy.endless(1_000, 8_000).without_jitter()
 CONNECT_TIMEOUT_MS: Final = 1000
 # Longer chains of redirects are caused by a configuration mistake.
 HINTS_MAX: Final = 3
@@ -80,7 +80,7 @@ class Joining:
         self._invite = invite
         self._feature_level = feature_level
         self._was_invited = False
-        self._pause_s = REFUSED_S / 2
+        self._refusals = 0
         self._client_id = uuid.uuid4().bytes
         self._call_id = 0
         self._last_text = ""
@@ -146,9 +146,9 @@ class Joining:
                     self._node.join_answered(None)
                     return 0.0
         self._node.join_answered("" if is_busy else refusal)
-        self._pause_s = REFUSED_S if is_busy else min(2 * self._pause_s, REFUSED_MAX_S)
+        self._refusals = 1 if is_busy else self._refusals + 1
         self._log_once(refusal)
-        return self._pause_s
+        return REFUSED_RETRIES.pause_s(self._refusals)
 
     async def _ask(self, address: str) -> ratis_pb2.RaftClientReplyProto:
         host, _, port = self._own.address.rpartition(":")

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import logging
 import queue
-import random
 import threading
 import time
 from collections.abc import Callable
@@ -35,6 +34,7 @@ from pyalluxio.raft.messages import (
     StartLeaderElectionRequest,
     VoteRequest,
 )
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.tls_trouble import may_be_tls, why_refused
 
 log = logging.getLogger(__name__)
@@ -197,8 +197,7 @@ class AppendStream:
 
     def _pause_s(self, attempt: int) -> float:
         options = self._options
-        longest_ms = min(options.backoff_max_ms, options.backoff_min_ms << min(attempt - 1, 16))
-        return random.uniform(0.5, 1.0) * longest_ms / 1000
+        return RetryPolicy.endless(options.backoff_min_ms, options.backoff_max_ms).pause_s(attempt)
 
     def _converse(self, requests: Requests) -> str:
         """Open a stream and deliver its replies until it ends; return the reason."""

@@ -46,6 +46,7 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.effects import Effect
 from pyalluxio.master.state.tx import COUNTERS, META, NEXT_SEQUENCE, Store, StoreFailed, WriteTx
+from pyalluxio.retry import RetryPolicy
 
 __all__ = ["Batch", "Journal", "Pipeline"]
 
@@ -66,9 +67,7 @@ LOCK_TIMEOUT_S = 60.0
 # How long the callers of a proposed batch wait to learn, after the leadership was lost, whether it was committed. The
 # next leader settles that with its first entry, well within a second.
 OUTCOME_WAIT_S = 2.0
-# After how long a failed store is first tried again; the pause then doubles up to the maximum.
-STORE_RETRY_MIN_S = 0.1
-STORE_RETRY_MAX_S = 5.0
+STORE_RETRIES = RetryPolicy.endless(100, 5_000).without_jitter()
 _PROBE = "probe"
 _INTERNAL_ERROR = "The operation failed with an internal error; see the master's log."
 
@@ -538,9 +537,12 @@ class Pipeline:
         self._store_failure = str(failure)
         self._journal.state_failing(self._store_failure)
         self._step_down()
-        asyncio.get_running_loop().call_later(STORE_RETRY_MIN_S, self._try_store, STORE_RETRY_MIN_S)
+        self._try_store_later(1)
 
-    def _try_store(self, waited_s: float) -> None:
+    def _try_store_later(self, failures: int) -> None:
+        asyncio.get_running_loop().call_later(STORE_RETRIES.pause_s(failures), self._try_store, failures)
+
+    def _try_store(self, failures: int) -> None:
         """Apply the entries that have arrived meanwhile, or at least test whether the store can be written."""
         try:
             if not self._committed:
@@ -548,8 +550,7 @@ class Pipeline:
             self._take_committed()
         except StoreFailed as failure:
             self._store_failure = str(failure)
-            wait_s = min(2 * waited_s, STORE_RETRY_MAX_S)
-            asyncio.get_running_loop().call_later(wait_s, self._try_store, wait_s)
+            self._try_store_later(failures + 1)
             return
         except BaseException as error:
             self._stop(error)

@@ -15,9 +15,10 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.ufs_sync import Metadata, StorageFailed
 from pyalluxio.master.ops import checks
 from pyalluxio.master.state.acl import READ
+from pyalluxio.retry import Retry, RetryPolicy
 
-# While the storage does not answer: together, almost four minutes.
-PAUSES_S = (1.0, 4.0, 15.0, 30.0, 60.0, 120.0)
+# While the storage does not answer: together, more than four minutes.
+RETRIES = RetryPolicy.counted(8, 1_000, 60_000, growth=4).without_jitter()
 
 
 class SyncKind:
@@ -57,7 +58,7 @@ class SyncRun(OwnRun):
 
     async def carry_out(self) -> None:
         """Compare everything; a storage that does not answer is asked again for some minutes."""
-        attempts = 0
+        retry = Retry(RETRIES)
         while True:
             try:
                 portion = await self._metadata.sync_some(self.path, self.cursor[0])
@@ -65,13 +66,12 @@ class SyncRun(OwnRun):
                 await leads_again(self._master)
                 continue
             except (StorageFailed, Busy) as error:
-                if attempts == len(PAUSES_S):
+                if (delay_s := retry.delay_s()) is None:
                     raise
                 self.waits_for = f"{error} Trying again."
-                await asyncio.sleep(PAUSES_S[attempts])
-                attempts += 1
+                await asyncio.sleep(delay_s)
                 continue
-            attempts, self.waits_for = 0, ""
+            retry, self.waits_for = Retry(RETRIES), ""
             self.done_more(portion.file_count + portion.directory_count)
             for path, reason in portion.failures:
                 self.failed(path, reason)

@@ -22,11 +22,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio.master.jobs.bandwidth import Bandwidth
+from pyalluxio.retry import RetryPolicy
 
 # Pieces that a job has found and not finished; about 300 bytes each.
 PIECES_MAX = 2_000
 # Pauses before further attempts: together, an under storage may be unavailable for almost a minute.
-RETRY_PAUSES_MS = (1_000, 4_000, 15_000, 30_000)
+RETRIES = RetryPolicy.counted(5, 1_000, 30_000, growth=4)
 # How many workers may fail while they work on the same piece; it may be the reason.
 LOST_MAX = 10
 FAILURES_LISTED_MAX = 500
@@ -209,9 +210,9 @@ class Work(ABC, Generic[P]):
     def refused(self, task: Task[P], refusal: Refusal, now_ms: int) -> None:
         """Note that a worker could not do a piece; it is tried again, or given up."""
         self._out_count -= 1
-        if refusal.is_retryable and task.failure_count < len(RETRY_PAUSES_MS):
-            due_ms = now_ms + RETRY_PAUSES_MS[task.failure_count]
+        if refusal.is_retryable and task.failure_count + 1 < RETRIES.attempts_max:
             task.failure_count += 1
+            due_ms = now_ms + RETRIES.longest_pause_ms(task.failure_count)
             heapq.heappush(self._retries, (due_ms, next(self._numbers), task))
             return
         self._give_up(task, refusal)

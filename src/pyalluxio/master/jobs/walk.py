@@ -17,9 +17,10 @@ from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.retry import Retry, RetryPolicy
 
 # Attempts to list a directory of the under storage, and the pauses between them.
-LIST_PAUSES_S = (1.0, 4.0, 15.0)
+LIST_RETRIES = RetryPolicy.counted(4, 1_000, 15_000, growth=4).without_jitter()
 # After so many directories in a row that cannot be listed, the storage counts as unavailable.
 UNLISTED_IN_ROW_MAX = 5
 # The event loop belongs to other calls for at least twice as long as a step takes.
@@ -118,7 +119,7 @@ class Walk:
         """Load what the under storage has in a directory; return why that failed, "" if it did not."""
         problem: Any = ""
         try:
-            for pause_s in (*LIST_PAUSES_S, 0.0):
+            async for _ in Retry(LIST_RETRIES):
                 wanted = Wanted()
                 async with self._listing:
                     try:
@@ -134,7 +135,6 @@ class Walk:
                     return ""
                 problem = wanted.unanswered[0]
                 self.waits_for = f"{directory} cannot be listed; trying again: {problem}"
-                await asyncio.sleep(pause_s)
         finally:
             self.waits_for = ""
         self._unlisted.add(directory)

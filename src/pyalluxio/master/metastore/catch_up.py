@@ -24,11 +24,11 @@ from pyalluxio.journal.node import LogPosition
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.snapshots import Snapshot
 from pyalluxio.raft.messages import Configuration
+from pyalluxio.retry import RetryPolicy
 
 log = logging.getLogger(__name__)
 
-PAUSE_MIN_S = 0.5
-PAUSE_MAX_S = 10.0
+RETRIES = RetryPolicy.endless(500, 10_000).without_jitter()
 # The swap consists of two renames and opening a file.
 RESTORE_TIMEOUT_S = 60.0
 
@@ -58,17 +58,17 @@ class CatchUp:
         fetch: Fetch,
         state_replaced: Callable[[], Awaitable[None]],
         *,
-        pause_s: float = PAUSE_MIN_S,
+        retries: RetryPolicy = RETRIES,
     ) -> None:
         """
         state_replaced  called when the store contains another state
-        pause_s         how long to wait after the first failure
+        retries         how long to wait after a failure
         """
         self._state = state
         self._journal = journal
         self._fetch = fetch
         self._state_replaced = state_replaced
-        self._pause_s = pause_s
+        self._retries = retries
         self._wanted: LogPosition | None = None
         self._is_wanted = asyncio.Event()
 
@@ -81,7 +81,7 @@ class CatchUp:
 
     async def run(self) -> None:
         """Fetch requested snapshots until cancelled."""
-        pause_s = self._pause_s
+        failures = 0
         while True:
             await self._is_wanted.wait()
             wanted = self._wanted
@@ -89,11 +89,11 @@ class CatchUp:
             reached = Index(wanted.index - 1)
             try:
                 reached = await self._catch_up(reached)
-                pause_s = self._pause_s
+                failures = 0
             except (AlluxioError, OSError) as error:
                 log.warning("This master cannot catch up yet: %s", error)
-                await asyncio.sleep(pause_s)
-                pause_s = min(2 * pause_s, PAUSE_MAX_S)
+                failures += 1
+                await asyncio.sleep(self._retries.pause_s(failures))
                 self._journal.snapshot_unavailable()
             # A later one may be requested by now.
             if self._wanted is not None and self._wanted.index - 1 <= reached:

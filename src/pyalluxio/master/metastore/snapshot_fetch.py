@@ -22,6 +22,7 @@ from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, NotFound, Unavail
 from pyalluxio.ids import Index, Term
 from pyalluxio.master.metastore.snapshots import FORMAT, Chunk, Receiving, Snapshot, Snapshots
 from pyalluxio.raft.messages import LogPosition
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.channel import Channel
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.methods import method
@@ -31,8 +32,8 @@ log = logging.getLogger(__name__)
 SERVICE = "alluxio.grpc.meta.RaftJournalService"
 _INFO = method(SERVICE, "RequestLatestSnapshotInfo")
 _DATA = method(SERVICE, "RequestLatestSnapshotData")
-FAILURES_MAX = 3
-RETRY_INTERVAL_S = 0.5
+# Only attempts in a row that receive nothing are counted.
+RETRIES = RetryPolicy.counted(3, 500, 500).without_jitter()
 POLL_INTERVAL_S = 0.5
 # How long a master may take to take a snapshot before another one is asked in a new round.
 TAKING_MAX_S = 600.0
@@ -191,10 +192,10 @@ class SnapshotFetch:
                     raise
                 except AlluxioError as error:
                     failures = 0 if transfer.received_bytes > before_bytes else failures + 1
-                    if failures >= FAILURES_MAX:
+                    if failures >= RETRIES.attempts_max:
                         raise
                     log.info("The snapshot from %s stopped at byte %d: %s", master.address, before_bytes, error)
-                    await asyncio.sleep(RETRY_INTERVAL_S)
+                    await asyncio.sleep(RETRIES.pause_s(max(1, failures)))
             return await asyncio.to_thread(receiving.finish)
         except BaseException:
             await asyncio.shield(asyncio.to_thread(receiving.abort))

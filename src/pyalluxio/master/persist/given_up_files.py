@@ -27,11 +27,11 @@ from pyalluxio.master.namespace.published_files import Content
 from pyalluxio.master.ops import live_writers, ttl_expire, write_through
 from pyalluxio.master.ops.ttl_expire import Due
 from pyalluxio.path import is_temporary
+from pyalluxio.retry import RetryPolicy
 
 log = logging.getLogger(__name__)
 
-PAUSE_S_MIN = 1.0
-PAUSE_S_MAX = 60.0
+RETRIES = RetryPolicy.endless(1_000, 60_000).without_jitter()
 # Further inodes wait for the TTL check.
 WAITING_MAX = 10_000
 PAGE = 200
@@ -75,7 +75,7 @@ class GivenUpFiles:
 
     async def run(self) -> None:
         """Delete files until cancelled or no longer leading, beginning with those left by an earlier leader."""
-        pause_s = PAUSE_S_MIN
+        failures = 0
         self._looked_until_ms = 0
         try:
             await self._give_time()
@@ -89,11 +89,11 @@ class GivenUpFiles:
                 if not self._waiting:
                     self._has_some.clear()
                     await self._wait_for_some()
-                    pause_s = PAUSE_S_MIN
+                    failures = 0
                     continue
-                await asyncio.sleep(pause_s)
+                await asyncio.sleep(RETRIES.pause_s(failures + 1))  # the first attempt waits, too
                 is_failing = await self.delete()
-                pause_s = min(2 * pause_s, PAUSE_S_MAX) if is_failing else PAUSE_S_MIN
+                failures = failures + 1 if is_failing else 0
         except NotLeader:
             return
 

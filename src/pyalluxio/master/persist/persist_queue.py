@@ -19,14 +19,14 @@ from msgspec import Struct
 
 from pyalluxio.master.id_map import IdMap
 from pyalluxio.master.number_queue import NumberQueue
+from pyalluxio.retry import RetryPolicy
 
 ORDER_TIMEOUT_MS = 60_000
 # Extra time per byte for an assignment: 10 MB/s, slower than any usable storage.
 ORDER_MS_PER_BYTE = 1 / 10_000
-PAUSE_MS_MIN = 1_000
-PAUSE_MS_MAX = 60_000
+RETRIES = RetryPolicy.endless(1_000, 60_000)
 # A storage that is full or read-only also refuses the next attempt, and each attempt writes the whole file.
-REFUSED_PAUSE_MS_MAX = 600_000
+REFUSED_RETRIES = RetryPolicy.endless(60_000, 600_000)
 # Files for which `wants` is asked in one call: each reads the namespace, up to 50 us.
 EXAMINED_MAX = 200
 # Files that are skipped in one call, since they are being written or pause.
@@ -41,7 +41,8 @@ class PersistTask(Struct, gc=False):
     file_id: int
     due_ms: int
     since_ms: int
-    pause_ms: int = PAUSE_MS_MIN
+    failures: int = 0
+    refusals: int = 0  # in a row
     ordered_until_ms: int = 0
     ordered_from: int | None = None  # a worker; None is the master itself
     turn: int = 0  # its position in the queue of turns
@@ -172,9 +173,10 @@ class PersistQueue:
         if task is not None:
             task.ordered_until_ms = 0
             self._ordered.pop(file_id, None)
-            pause_ms = max(task.pause_ms, PAUSE_MS_MAX) if is_refused else min(task.pause_ms, PAUSE_MS_MAX)
-            task.due_ms = now_ms + pause_ms
-            task.pause_ms = min(2 * pause_ms, REFUSED_PAUSE_MS_MAX if is_refused else PAUSE_MS_MAX)
+            task.failures += 1
+            task.refusals = task.refusals + 1 if is_refused else 0
+            retries, count = (REFUSED_RETRIES, task.refusals) if is_refused else (RETRIES, task.failures)
+            task.due_ms = now_ms + retries.longest_pause_ms(count)
 
     def expired(self, now_ms: int) -> list[int]:
         """Remove and return files that have waited too long and are not being written, up to `EXPIRED_MAX`.

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
+from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.interface import UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
@@ -36,7 +37,7 @@ LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which hal
 
 COPIED_PARTS_AT_ONCE = 8
 # A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
-PART_PAUSES_S = (1.0, 4.0, 16.0)
+PART_RETRIES = RetryPolicy.counted(4, 2_000, 32_000, growth=4)
 _KEPT = ("ContentType", "ContentEncoding", "CacheControl", "ContentDisposition", "ContentLanguage", "Metadata")
 
 
@@ -308,15 +309,17 @@ async def _copy_parts(objects: S3Requests, limits: PartLimits, source: Stored, t
         return str(part["CopyPartResult"]["ETag"])
 
     async def copy_part_patiently(number: int, begin: int, end: int) -> str:
-        for pause_s in PART_PAUSES_S:
+        retry = Retry(PART_RETRIES)
+        while True:
             try:
                 return await copy_part(number, begin, end)
             except NotOffered:
                 raise
             except UfsError as error:
-                log.info("Part %d of %s is copied again in %g s: %s", number, source.key, pause_s, error)
+                if (pause_s := retry.delay_s()) is None:
+                    raise
+                log.info("Part %d of %s is copied again in %.1f s: %s", number, source.key, pause_s, error)
             await asyncio.sleep(pause_s)
-        return await copy_part(number, begin, end)
 
     ranges = enumerate(cut.ranges(source.length_bytes), start=1)
     parts = [functools.partial(copy_part_patiently, number, *ends) for number, ends in ranges]

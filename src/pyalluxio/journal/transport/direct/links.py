@@ -23,14 +23,14 @@ from pyalluxio.errors import RemoteProtocolError
 from pyalluxio.ids import Term
 from pyalluxio.journal.transport.direct import append_codec
 from pyalluxio.raft.messages import AppendReply, AppendRequest, Message, PeerId
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.link_frames import FrameReader, Framing
 
 FRAMING: Final = Framing(">I")
 LIMIT_PROPERTY: Final = "alluxio.master.embedded.journal.transport.max.inbound.message.size"
 SIGN_OF_LIFE_S: Final = 0.2
 SILENCE_S: Final = 0.8
-PAUSE_MIN_S: Final = 0.1
-PAUSE_MAX_S: Final = 60.0
+DIAL_RETRIES: Final = RetryPolicy.endless(100, 60_000).without_jitter()
 # A link that lasted this long has worked: the pauses begin anew after it.
 STEADY_S: Final = 5.0
 # Of one link. A member whose disk is full answers nothing.
@@ -66,7 +66,7 @@ class _Dial(Struct):
     """When a peer is dialled next; never while an attempt is in progress or a link is open."""
 
     due_at_s: float = -math.inf
-    pause_s: float = PAUSE_MIN_S
+    failures: int = 0
 
 
 class Links:
@@ -172,15 +172,15 @@ class Links:
     def heard_of(self, peer: PeerId) -> None:
         """Handle a new gRPC stream of a peer: it is running, perhaps with another version than before."""
         if dial := self._dials.get(peer):
-            dial.pause_s = PAUSE_MIN_S
+            dial.failures = 0
             if dial.due_at_s < math.inf:
                 dial.due_at_s = -math.inf
 
     def dial_later(self, peer: PeerId, now_s: float) -> None:
         """Handle an attempt that has failed."""
         if (dial := self._dials.get(peer)) and peer not in self.outgoing:
-            dial.due_at_s = now_s + dial.pause_s
-            dial.pause_s = min(PAUSE_MAX_S, 2 * dial.pause_s)
+            dial.failures += 1
+            dial.due_at_s = now_s + DIAL_RETRIES.pause_s(dial.failures)
 
     def opened(self, peer: PeerId, now_s: float, *, is_outgoing: bool) -> Link:
         """Return the link for a new connection. It replaces an earlier one; an unwanted one is closed at once."""
@@ -212,7 +212,7 @@ class Links:
         if link.unanswered:
             self.unreachable.append(link.peer)
         if now_s - link.opened_at_s >= STEADY_S and (dial := self._dials.get(link.peer)):
-            dial.pause_s = PAUSE_MIN_S
+            dial.failures = 0
         self.dial_later(link.peer, now_s)
 
 
