@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.masters.retry import RESTARTING
 from pyalluxio.client.write import placement, whole_file
 from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
+from pyalluxio.retry import RESTARTING
 
 WORKERS = ("w1", "w2")
 
