@@ -7,9 +7,10 @@ import random
 import resource
 import shutil
 import socket
+import ssl
 import subprocess
 import urllib.request
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,8 @@ from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.http2.messages import prefix
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.tls import Tls, client_context
+from tests.certificates import Authority
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.e2e.worker_processes import metric, peak_memory_bytes, port_of
@@ -31,6 +34,7 @@ from tests.waiting import wait_until
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE
 from tests.wire.http2_client import framed
 from tests.wire.test_http2_engine import Peer
+from tests.wire.test_http2_tls import UNFINISHED_HELLO
 
 pytestmark = [
     pytest.mark.e2e,
@@ -50,26 +54,29 @@ LOGIN = method("alluxio.grpc.sasl.SaslAuthenticationService", "authenticate")
 
 
 @contextmanager
-def limited(folder: Path, **master: str) -> Iterator[Cluster]:
-    """Run a cluster whose processes start with the limits."""
+def limited(folder: Path, common: Mapping[str, str], **master: str) -> Iterator[Cluster]:
+    """Run a cluster whose processes start with the limits; all of them and its clients have the `common` properties."""
     start = subprocess.Popen
     limits = ["prlimit", f"--nofile={HARD_LIMIT // 2}:{HARD_LIMIT}", f"--data={MEMORY_CAP_BYTES}"]
-    pool = {"alluxio.network.buffer.pool.size": str(POOL_BYTES)}
+    pool = {"alluxio.network.buffer.pool.size": str(POOL_BYTES), **common}
     master = {"alluxio.master.journal.log.size.bytes.max": "4KB", **pool, **master}
     with ExitStack() as stack:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(subprocess, "Popen", lambda command, **options: start([*limits, *command], **options))
             running = stack.enter_context(cluster.running(folder, master=master, worker=pool))
+        running.client.update(common)
         yield running
         for process in running.processes:
             assert process.is_running, process.last_words()
 
 
-@pytest.fixture(scope="module")
-def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+@pytest.fixture(scope="module", params=["plain", pytest.param("TLS", marks=pytest.mark.full)])
+def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    folder = tmp_path_factory.mktemp("bounds")
+    common = Authority(folder).issue("node", HOST).properties(mutual=True) if request.param == "TLS" else {}
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 8 * SILENT)), hard))
-    with limited(tmp_path_factory.mktemp("bounds")) as running:
+    with limited(folder, common) as running:
         yield running
         for process in running.processes:
             assert "Traceback" not in process.log_text(), process.last_words()
@@ -91,9 +98,16 @@ async def make_folders(channel: Channel, name: str, count: int) -> None:
         await channel.unary(MKDIR, messages.CreateDirectoryPRequest(path=f"/{name}-{number}", options=options), 30)
 
 
-def own_connection(address: str, number: int) -> Channel:
+def tls_of(served: Cluster) -> Tls | None:
+    return Tls.named(served.client.get)
 
-    return Channel(address, ChannelOptions(extra=(("connection", number),)))
+
+def context_of(served: Cluster) -> ssl.SSLContext | None:
+    return None if (tls := tls_of(served)) is None else client_context(tls)
+
+
+def own_connection(served: Cluster, number: int) -> Channel:
+    return Channel(served.address, ChannelOptions(tls=tls_of(served), extra=(("connection", number),)))
 
 
 def test_servers_raise_their_soft_limit(served: Cluster) -> None:
@@ -104,7 +118,7 @@ def test_servers_raise_their_soft_limit(served: Cluster) -> None:
 async def test_many_clients_are_served_while_the_journal_begins_segments(served: Cluster) -> None:
     """Each of them took four descriptors, and the master exited when it could not create a file."""
     async with AsyncExitStack() as stack:
-        channels = [own_connection(served.address, number) for number in range(CLIENTS)]
+        channels = [own_connection(served, number) for number in range(CLIENTS)]
         for channel in channels:
             stack.push_async_callback(channel.close)
         await asyncio.gather(*(make_folders(each, f"client{number}", 10) for number, each in enumerate(channels)))
@@ -122,14 +136,35 @@ def test_silent_connections_on_every_port_lock_nobody_out(served: Cluster) -> No
                 for number in range(20):
                     fs.write_bytes(f"/{process.role}{number}", b"content")
                 assert fs.read_bytes(f"/{process.role}0") == b"content"
-            with urllib.request.urlopen(f"http://{HOST}:{ports_of(process)[1]}/metrics/json/", timeout=30) as page:
+            context = context_of(served)
+            url = f"{'http' if context is None else 'https'}://{HOST}:{ports_of(process)[1]}/metrics/json/"
+            with urllib.request.urlopen(url, timeout=30, context=context) as page:
                 assert page.status == 200
+
+
+@pytest.mark.full
+async def test_stalled_handshakes_take_a_bounded_memory(served: Cluster) -> None:
+    """Each of them takes 150 kB for a few bytes, before any certificate is checked."""
+    if tls_of(served) is None:
+        pytest.skip("only TLS has handshakes")
+    master = served.master
+    Path(f"/proc/{master.pid}/clear_refs").write_text("5")  # resets the peak
+    before_bytes = peak_memory_bytes(master.pid)
+    with ExitStack() as stack:
+        for _ in range(SILENT):
+            stack.enter_context(socket.create_connection((HOST, ports_of(master)[0]), 30)).sendall(UNFINISHED_HELLO)
+        channel = own_connection(served, 0)
+        await make_folders(channel, "among-handshakes", 10)
+        await channel.close()
+        grown_bytes = peak_memory_bytes(master.pid) - before_bytes
+    print(f"The master has grown from {before_bytes // MB} MB by {grown_bytes // MB} MB.")
+    assert grown_bytes < POOL_BYTES
 
 
 @pytest.mark.full
 async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_path: Path) -> None:
     """The library accepts connections itself, and could leave the journal no descriptor for its next segment."""
-    with limited(tmp_path, **{"alluxio.master.rpc.engine": "GRPCIO"}) as running, ExitStack() as stack:
+    with limited(tmp_path, {}, **{"alluxio.master.rpc.engine": "GRPCIO"}) as running, ExitStack() as stack:
         channel = Channel(running.address)
         await make_folders(channel, "before", 1)
         with suppress(TimeoutError):  # the kernel's queue for the port is full, too
@@ -141,9 +176,9 @@ async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_
 
 
 @asynccontextmanager
-async def peer_of(port: int) -> AsyncIterator[Peer]:
+async def peer_of(served: Cluster, port: int) -> AsyncIterator[Peer]:
     peer = Peer()
-    peer.reader, peer.writer = await asyncio.open_connection(HOST, port)
+    peer.reader, peer.writer = await asyncio.open_connection(HOST, port, ssl=context_of(served))
     try:
         yield peer
     finally:
@@ -180,7 +215,7 @@ async def test_a_large_message_without_a_login_is_refused_at_its_prefix(
     """The master read all of it first, and held twice its size."""
     rpc_port, _, job_port = ports_of(served.master)
     for port in (rpc_port, job_port) if path != GET_STATUS.path else (rpc_port,):
-        async with peer_of(port) as peer, asyncio.timeout(10):
+        async with peer_of(served, port) as peer, asyncio.timeout(10):
             stream_id = peer.begin(path)
             peer.send(stream_id, prefix(length))
             await peer.until(lambda: stream_id in peer.ended)  # noqa: B023
@@ -193,10 +228,10 @@ async def test_many_large_messages_take_a_bounded_memory(served: Cluster, is_fin
     worker = served.worker
     Path(f"/proc/{worker.pid}/clear_refs").write_text("5")  # resets the peak
     before_bytes = peak_memory_bytes(worker.pid)
-    login = Channel(f"{HOST}:{port_of(worker)}")
+    login = Channel(f"{HOST}:{port_of(worker)}", ChannelOptions(tls=tls_of(served)))
     await login.connect()
     chunk = memoryview(framed(write_request(bytes(4 * MB - 100))))
-    async with peer_of(port_of(worker)) as peer:
+    async with peer_of(served, port_of(worker)) as peer:
         unsent = {}
         for number in range(min(UNFINISHED, HARD_LIMIT // 2)):
             command = block_worker_pb2.WriteRequestCommand(

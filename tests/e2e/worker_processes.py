@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pyalluxio.processes.local import proc, ready
+from pyalluxio.wire.tls import Tls, client_context
 from tests.e2e.cluster import HOST, ServerProcess
 from tests.waiting import wait_until
 
@@ -61,7 +62,9 @@ def steer(worker: ServerProcess, position: int) -> None:
 def metric(worker: ServerProcess, name: str) -> float:
     """Return a sample by its name and labels; 0 if there is none."""
     port = worker.properties["alluxio.worker.web.port"]
-    with urllib.request.urlopen(f"http://{HOST}:{port}/metrics/prometheus/", timeout=30) as page:
+    tls = Tls.named(worker.properties.get)
+    scheme, context = ("http", None) if tls is None else ("https", client_context(tls))
+    with urllib.request.urlopen(f"{scheme}://{HOST}:{port}/metrics/prometheus/", timeout=30, context=context) as page:
         found = re.search(rf"^{re.escape(name)} (\S+)", page.read().decode(), re.MULTILINE)
     return float(found[1]) if found else 0.0
 

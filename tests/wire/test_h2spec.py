@@ -17,7 +17,10 @@ from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.http2 import headers
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import Server
+from pyalluxio.wire.tls import Tls
+from tests.certificates import Authority
 from tests.wire.conftest import WORKER_SERVICE
+from tests.wire.test_tls import HOST, tls_of
 
 H2SPEC = shutil.which("h2spec", path=Path(__file__).resolve().parents[2] / ".peer/h2spec/bin") or shutil.which("h2spec")
 pytestmark = [
@@ -49,15 +52,16 @@ async def answer_at_the_end(requests: AsyncIterator[bytes], call: Call) -> Async
     yield b"a response"
 
 
-async def run_h2spec(folder: Path) -> tuple[int, set[str]]:
+async def run_h2spec(folder: Path, tls: Tls | None = None) -> tuple[int, set[str]]:
     """Return how many cases have passed, and the names of those that have failed."""
     rpc = method(WORKER_SERVICE, "ReadBlock")._replace(path="/")
-    options = ServerOptions(concurrent_streams_max=100)
+    options = ServerOptions(concurrent_streams_max=100, tls=tls)
     server = Server("127.0.0.1", 0, [Handler(rpc, answer_at_the_end, False, True)], options=options)
     await server.start()
     report = folder / "report.xml"
     try:
         arguments = ["--strict", "--host=127.0.0.1", f"--port={server.port}", f"--junit-report={report}"]
+        arguments += [] if tls is None else ["--tls", "--insecure"]  # it has no option for an authority
         process = await asyncio.create_subprocess_exec(str(H2SPEC), *arguments)
         await process.wait()
     finally:
@@ -71,11 +75,12 @@ async def run_h2spec(folder: Path) -> tuple[int, set[str]]:
     return sum(len(case) == 0 for case in cases), failed
 
 
-async def test_the_streams_of_calls_conform(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "TLS"])
+async def test_the_streams_of_calls_conform(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_tls: bool) -> None:
     """h2spec does not speak gRPC. Here its requests count as calls, so that it reaches their states and windows."""
     read = headers._request
     monkeypatch.setattr(headers, "_request", lambda pairs: read(pairs)._replace(is_grpc=True))
-    passed, failed = await run_h2spec(tmp_path)
+    passed, failed = await run_h2spec(tmp_path, tls_of(Authority(tmp_path).issue("node", HOST)) if has_tls else None)
     assert failed == {LARGE_DATA, LARGE_HEADERS}
     assert passed >= 144
 

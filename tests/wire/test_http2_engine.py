@@ -21,6 +21,7 @@ from pyalluxio.wire.http2 import engine, frames
 from pyalluxio.wire.http2.listening import peer_name
 from pyalluxio.wire.sasl_service import Authenticator
 from pyalluxio.wire.server import ASYNCIO, Server
+from pyalluxio.wire.tls import client_context
 from tests.waiting import pace, wait_until
 from tests.wire.conftest import WORKER_SERVICE
 from tests.wire.http2_client import Client, framed
@@ -94,6 +95,7 @@ class Peer(Client):
 @asynccontextmanager
 async def served(host: str = "127.0.0.1", **options: Any) -> AsyncIterator[tuple[Blocks, Callable[..., Any], Server]]:
     blocks, peers = Blocks(), []
+    context = client_context(options["tls"]) if "tls" in options else None
     server = Server(
         host,
         0,
@@ -105,7 +107,7 @@ async def served(host: str = "127.0.0.1", **options: Any) -> AsyncIterator[tuple
 
     async def connect(address: str = "127.0.0.1", **settings: int) -> Peer:
         peer = Peer(**settings)
-        peer.reader, peer.writer = await asyncio.open_connection(address, server.port)
+        peer.reader, peer.writer = await asyncio.open_connection(address, server.port, ssl=context)
         peers.append(peer)
         return peer
 

@@ -58,20 +58,20 @@ async def ask(address: str, tls: Tls | None) -> str:
 
 
 @pytest.mark.parametrize("mutual", [False, True], ids=["server", "mutual"])
-async def test_calls_are_encrypted(authority: Authority, mutual: bool) -> None:
+async def test_calls_are_encrypted(authority: Authority, mutual: bool, engine: str) -> None:
     node, person = authority.issue("node", HOST), authority.issue("alice")
-    async with served(tls_of(node, mutual=mutual)) as address:
+    async with served(tls_of(node, mutual=mutual), engine) as address:
         assert await ask(address, tls_of(person)) == "alice"
         if not mutual:
             assert await ask(address, Tls(str(authority.file))) == "alice"
 
 
-async def test_files_from_windows_are_read_or_explained(authority: Authority) -> None:
+async def test_files_from_windows_are_read_or_explained(authority: Authority, engine: str) -> None:
     """With a byte-order mark they pass the check at the start, and then gRPC cannot bind its port."""
     node = authority.issue("node", HOST)
     for file in (node.authority, node.certificate, node.key):
         file.write_text(file.read_text(), "utf-8-sig", newline="\r\n")
-    async with served(tls_of(node, mutual=True)) as address:
+    async with served(tls_of(node, mutual=True), engine) as address:
         assert await ask(address, tls_of(node)) == "alice"
     node.key.write_text(node.key.read_text("utf-8-sig"), "utf-16")
     with pytest.raises(ConfigurationError, match="is in UTF-16"):
@@ -136,12 +136,14 @@ async def test_a_port_that_is_closed_is_no_matter_of_certificates(authority: Aut
         assert not isinstance(caught.value, TlsRefused)
 
 
-async def test_renewed_certificates_are_used_without_a_restart(tmp_path: Path, authority: Authority) -> None:
+async def test_renewed_certificates_are_used_without_a_restart(
+    tmp_path: Path, authority: Authority, engine: str
+) -> None:
     """A certificate lives for weeks, a master for years. Both sides read the files anew."""
     node, person = authority.issue("node", HOST), authority.issue("alice")
     there, here = tls_of(node, mutual=True), tls_of(person)
     port = free_port()
-    async with served(there, port=port) as address:
+    async with served(there, engine, port) as address:
         channel = Channel(address, ChannelOptions(user="alice", tls=here))
         await channel.unary(GET_STATUS, status_request("/a"), 10)
         # For a moment there is a new key beside the old certificate: the previous certificate stays in use.
@@ -155,7 +157,7 @@ async def test_renewed_certificates_are_used_without_a_restart(tmp_path: Path, a
         successor.issue("alice")
         authority.file.write_bytes(successor.file.read_bytes())
         assert await ask(address, here) == "alice"
-    async with served(there, port=port):
+    async with served(there, engine, port):
 
         async def is_answered() -> bool:
             """The client's channel has lived on: its next connection is to show the new certificate."""

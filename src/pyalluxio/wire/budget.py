@@ -11,7 +11,8 @@ Rule 1: a call that needs large bytes waits for its turn. Reading ahead may only
 Rule 2: a stream waits before it makes its next response while the pool of replies is full. Responses that were already
         being made may exceed the pool, up to `REPLIES_OVERSHOOT` times. New streams use small chunks once half of it is
         full, so that many more paused readers fit before one has to be ended.
-Rule 3: small bytes cannot wait. They displace calls without a login, and are refused if there are none.
+Rule 3: small bytes cannot wait. They displace calls without a login and TLS handshakes, which count like such calls,
+        and are refused if there are none.
 Rule 4: while a pool is short, calls whose clients have stopped sending or reading are ended. At other times a client
         may pause for as long as it likes.
 """
@@ -121,7 +122,7 @@ def _ignore(*arguments: object) -> None:
 
 
 class Account:
-    """What one call, or one direct link, holds. Its methods take totals, not differences.
+    """What one call, direct link or TLS handshake holds. Its methods take totals, not differences.
 
     wake          is called when a wait is over; it must not use the budget
     on_evicted    ends the call with an error

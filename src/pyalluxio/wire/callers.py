@@ -15,7 +15,7 @@ import logging
 import socket
 import threading
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol
 from urllib.parse import unquote
 
@@ -130,6 +130,16 @@ def names_of(caller: Caller) -> list[str]:
     """Return the names and addresses in the caller's certificate; a user's has none."""
     shown = caller.auth_context()
     return [name.decode(errors="replace") for key in ("peer_dns", "peer_ip") for name in shown.get(key, ())]
+
+
+def auth_context_of(certificate: Mapping[str, Any] | None) -> dict[str, list[bytes]]:
+    """Return the names and addresses in a certificate from the ssl module, in the form of gRPC's `auth_context()`."""
+    names = (certificate or {}).get("subjectAltName", ())
+    return {
+        "peer_dns": [name.encode() for kind, name in names if kind == "DNS"],
+        # The ssl module writes IPv6 addresses in full and in upper case.
+        "peer_ip": [plain(name).encode() for kind, name in names if kind == "IP Address"],
+    }
 
 
 def address_of(peer: str) -> str:

@@ -16,7 +16,7 @@ from pyalluxio.wire.sasl_service import Authenticator, SharedLogins
 from pyalluxio.wire.tls import Tls
 
 CONNECTIONS_MAX = 32_768
-# How long a new connection may take to begin speaking HTTP/2.
+# How long a new connection may take to begin speaking HTTP/2, including its TLS handshake.
 HANDSHAKE_TIMEOUT_MS = 20_000
 
 

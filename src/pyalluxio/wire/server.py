@@ -1,9 +1,8 @@
 """A gRPC server for a table of handlers, on one of two engines.
 
-`asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio` is
-the only one with TLS; it limits each message, and the connections.
-Both pass their calls to the same `Dispatcher`, and the tests of the wire run on both. Python clients make their unary
-calls on a second port, see `direct`.
+`asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio`
+limits each message, and the connections. Both serve TLS, both pass their calls to the same `Dispatcher`, and the tests
+of the wire run on both. Python clients make their unary calls on a second port, see `direct`.
 """
 
 from __future__ import annotations
@@ -160,9 +159,7 @@ class Server:
 
 
 def build_engine(name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> Engine:
-    """Return the engine `name`; grpcio for TLS."""
-    if options.tls is not None:
-        name = GRPCIO
+    """Return the engine `name`."""
     if name in (ASYNCIO, NATIVE):
         from pyalluxio.wire.http2.engine import AsyncioEngine
 

@@ -14,6 +14,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -211,20 +212,43 @@ def client_context(tls: Tls) -> ssl.SSLContext:
     return context
 
 
+class ServerContexts:
+    """The context for the next connection of a port, which has the current files on disk."""
+
+    def __init__(self, tls: Tls, *, is_http2: bool = False) -> None:
+        """Raises:   ConfigurationError: a file cannot be used."""
+        self._tls, self._is_http2, self._files = tls, is_http2, files_of(tls)
+        self._made_of, self._context = self._files.read(), self._load()
+
+    def current(self) -> ssl.SSLContext:
+        pems = self._files.read()
+        if pems is not self._made_of:
+            # The ssl module reads the files itself, and the next renewal may have begun. `Files` reports that.
+            with suppress(ConfigurationError):
+                self._made_of, self._context = pems, self._load()
+        return self._context
+
+    def _load(self) -> ssl.SSLContext:
+        context = _server_context(self._tls)
+        if self._is_http2:
+            context.set_alpn_protocols(["h2"])
+            # A client that keeps resuming its session would never show its certificate again.
+            context.num_tickets = 0
+            # HTTP/2 forbids renegotiation and the other ciphers of TLS 1.2.
+            context.options |= ssl.OP_NO_RENEGOTIATION
+            context.set_ciphers("@SECLEVEL=2:ECDHE+AESGCM:ECDHE+CHACHA20")
+        return context
+
+
 def server_context(tls: Tls) -> ssl.SSLContext:
-    """Return a context for a port other than gRPC's: each new connection gets the current certificate on disk.
+    """Return one context for all connections of a port: each new one gets the current certificate on disk.
 
     Raises:   ConfigurationError: a file cannot be used.
     """
-    files = files_of(tls)
-    made_of, context = files.read(), _server_context(tls)
+    contexts = ServerContexts(tls)
 
     def renewed(connection: ssl.SSLObject, name: str | None, first: ssl.SSLContext) -> None:
-        nonlocal made_of, context
-        now = files.read()
-        if now is not made_of:
-            made_of, context = now, _server_context(tls)
-        connection.context = context
+        connection.context = contexts.current()
 
     listening = _server_context(tls)
     listening.sni_callback = renewed  # called for connections without a name, too

@@ -165,7 +165,7 @@ class Connection:
     def _collect(self, piece: memoryview) -> None:
         self._collected += piece
         if not self._has_preface and not frames.PREFACE.startswith(self._collected):
-            raise Violation(PROTOCOL_ERROR, "This port speaks gRPC, over HTTP/2 without TLS.")
+            raise Violation(PROTOCOL_ERROR, "This port speaks gRPC over HTTP/2; use a gRPC client.")
         if len(self._collected) == self._collected_until:
             collected, self._collected, self._collected_until = self._collected, bytearray(), 0
             if self._has_preface:

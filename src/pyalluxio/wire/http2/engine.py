@@ -2,6 +2,8 @@
 
 Rule 1: a connection that is lost cancels its calls. One that is silent gets a ping, and is lost if it stays silent.
 Rule 2: calls wait while the socket is full. A client that causes further answers and does not read them is dropped.
+Rule 3: a TLS handshake is bounded like a silent connection and like a call without a login. It has a place at the port
+        and memory of the budget, loses both to newer clients, and must end within the time for the first settings.
 """
 
 from __future__ import annotations
@@ -9,8 +11,9 @@ from __future__ import annotations
 import asyncio
 import fcntl
 import logging
+import ssl
 import termios
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, cast
@@ -21,9 +24,11 @@ from pyalluxio.wire.dispatcher import Dispatcher
 from pyalluxio.wire.engine import HANDSHAKE_TIMEOUT_MS, ServerOptions
 from pyalluxio.wire.http2.calls import ServedCall, Services
 from pyalluxio.wire.http2.connection import Connection
+from pyalluxio.wire.http2.encryption import HANDSHAKE_BYTES, RECORD_BYTES, TlsSession
 from pyalluxio.wire.http2.frames import Violation
 from pyalluxio.wire.http2.listening import listening_sockets, peer_name
 from pyalluxio.wire.listener import Listener, Slot
+from pyalluxio.wire.tls import ServerContexts
 
 log = logging.getLogger(__name__)
 
@@ -52,13 +57,16 @@ class AsyncioEngine:
         self.is_stopping = False
         # For all connections: each reads it completely in the step in which it was filled.
         self.buffer = memoryview(bytearray(RECEIVE_BYTES))
+        self.contexts = None if options.tls is None else ServerContexts(options.tls, is_http2=True)
+        # The same for decrypted bytes, which include the rest of a record from the previous read.
+        self.plain_buffer = memoryview(bytearray(0 if options.tls is None else RECEIVE_BYTES + 2 * RECORD_BYTES))
         self._address = address
         self._listener: Listener | None = None
 
     async def start(self) -> int:
         self._listener = Listener(
             listening_sockets(self._address, shares_port=self.options.shares_port),
-            partial(_Client, self, asyncio.get_running_loop()),
+            partial(_Client if self.contexts is None else _TlsClient, self, asyncio.get_running_loop()),
             connections_max=self.options.connections_max,
             idle_s=self.options.idle_ms / 1000,
         )
@@ -131,11 +139,13 @@ class _Client(asyncio.BufferedProtocol):
         return self._engine.buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        if self._is_closing:
-            return
+        if not self._is_closing:
+            self._receive(self._engine.buffer[:nbytes])
+
+    def _receive(self, data: memoryview) -> None:
         self._heard_s, had_settings = self._loop.time(), self.connection.has_settings
         try:
-            streams = self.connection.receive(self._engine.buffer[:nbytes])
+            streams = self.connection.receive(data)
         except Violation as violation:
             # Port scans and health checks do not even begin with settings.
             level = logging.WARNING if self.connection.has_settings else logging.DEBUG
@@ -194,7 +204,13 @@ class _Client(asyncio.BufferedProtocol):
         if output:
             self.connection.output, self._gathered_bytes = [], 0
             if not self._is_closing and not self._transport.is_closing():
-                self._transport.writelines(output)
+                self._write(output)
+
+    def _write(self, output: Sequence[bytes | memoryview]) -> None:
+        self._transport.writelines(output)
+
+    def _write_eof(self) -> None:
+        self._transport.write_eof()
 
     def pause_writing(self) -> None:
         self.has_room.clear()
@@ -236,7 +252,7 @@ class _Client(asyncio.BufferedProtocol):
             self._is_closing = True
             # Closing a socket with unread bytes would discard the unsent ones.
             with suppress(OSError):  # the client has disconnected already
-                self._transport.write_eof()
+                self._write_eof()
             self._abort_when_sent(end_s)
 
     def _abort_when_sent(self, end_s: float) -> None:
@@ -275,6 +291,81 @@ class _Client(asyncio.BufferedProtocol):
     def _set_timer(self, delay_s: float, callback: Callable[[], None]) -> None:
         self._timer.cancel()
         self._timer = self._loop.call_later(delay_s, callback)
+
+
+class _TlsClient(_Client):
+    """A connection whose bytes pass through a `TlsSession`."""
+
+    def __init__(self, engine: AsyncioEngine, loop: asyncio.AbstractEventLoop, slot: Slot) -> None:
+        super().__init__(engine, loop, slot)
+        self._session: TlsSession | None = None  # from the first byte on, so a silent connection has none
+        self._handshake: Account | None = None
+
+    def auth_context(self) -> Any:
+        return {} if self._session is None else self._session.auth_context
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if self._is_closing or (session := self._session or self._begin_handshake()) is None:
+            return
+        try:
+            data = session.decrypt(self._engine.buffer[:nbytes], self._engine.plain_buffer)
+        except ssl.SSLError as error:
+            # Port scans and clients with wrong settings would fill the log. Our clients find the reason themselves.
+            level = logging.WARNING if self.connection.has_settings else logging.DEBUG
+            log.log(level, "The connection from %s is closed, because TLS has failed: %s", self._peer, error)
+            self.close(Status.INTERNAL, "TLS has failed.")
+            return
+        if answers := session.take_output():
+            self._transport.write(answer := b"".join(answers))
+            if not self.has_room.is_set():
+                self._hold_answers(len(answer))
+        if session.is_established:
+            self._end_handshake()
+            self._receive(data)
+        if session.has_ended:
+            self.eof_received()
+
+    def _begin_handshake(self) -> TlsSession | None:
+        assert self._engine.contexts is not None, "only an engine with TLS has such clients"
+        account = self._handshake = Account(self._engine.services.budget)
+        account.set_anonymous(True)
+        account.on_evicted = lambda error: self.drop("its TLS handshake is unfinished, and its memory is needed")
+        if account.hold_small(HANDSHAKE_BYTES):
+            self._session = TlsSession(self._engine.contexts.current())
+        else:
+            self.drop("other clients have filled the server's buffers, so there is no memory for its TLS handshake")
+        return self._session
+
+    def _end_handshake(self) -> None:
+        if self._handshake is not None:
+            self._handshake.close()
+            self._handshake = None
+
+    def flush(self) -> None:
+        # The server's settings wait for the end of the handshake.
+        if self._session is not None and self._session.is_established:
+            super().flush()
+
+    def _write(self, output: Sequence[bytes | memoryview]) -> None:
+        assert self._session is not None, "`flush` has checked it"
+        self._session.encrypt(output)
+        super()._write(self._session.take_output())
+
+    def _write_eof(self) -> None:
+        if self._session is not None and self._session.is_established:
+            self._session.close()
+            super()._write(self._session.take_output())
+        super()._write_eof()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._end_handshake()
+        super().connection_lost(exc)
+
+    def drop(self, why: str) -> None:
+        if self._handshake is not None:
+            # Another handshake may get its memory in this very step.
+            self._session, self._is_closing = None, True
+        super().drop(why)
 
 
 def _has_unsent(transport: asyncio.Transport) -> bool:

@@ -18,7 +18,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 import grpc
 from msgspec import DecodeError, msgpack
@@ -29,6 +29,7 @@ from pyalluxio.journal.transport.direct.append_codec import VERSION
 from pyalluxio.journal.transport.direct.links import FRAMING, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
+from pyalluxio.wire.callers import auth_context_of
 from pyalluxio.wire.free_port import must_choose_again
 from pyalluxio.wire.tls import Tls, client_context, server_context
 
@@ -177,10 +178,7 @@ class _Caller:
         return f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
 
     def auth_context(self) -> dict[str, list[bytes]]:
-        shown: Any = self._connection.getpeercert() if isinstance(self._connection, ssl.SSLSocket) else {}
-        names = shown.get("subjectAltName", ())
-        kinds = {"peer_dns": "DNS", "peer_ip": "IP Address"}
-        return {key: [name.encode() for found, name in names if found == kind] for key, kind in kinds.items()}
+        return auth_context_of(self._connection.getpeercert() if isinstance(self._connection, ssl.SSLSocket) else None)
 
 
 def _read_frame(connection: socket.socket) -> bytes:
