@@ -8,6 +8,7 @@ import errno
 import json
 import mmap
 import os
+import shlex
 import signal
 import stat
 import subprocess
@@ -61,10 +62,12 @@ def plain(host: Host) -> Path:
 
 
 @contextlib.contextmanager
-def in_pid_namespace(host: Host, options: str = "rw") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
+def in_pid_namespace(
+    host: Host, options: str = "rw", program: str = PROGRAM
+) -> Iterator[tuple[Path, subprocess.Popen[str]]]:
     """Mount as a sidecar does: the kernel reports all programs of the test with the id 0."""
     folder = host.new_folder()
-    process = host.start(f"exec unshare --pid --fork --kill-child {PROGRAM} fuse mount -f -o {options} / {folder}")
+    process = host.start(f"exec unshare --pid --fork --kill-child {program} fuse mount -f -o {options} / {folder}")
     try:
         assert process.stdout is not None and "Mounted" in process.stdout.readline()
         yield host.seen_here(folder), process
@@ -77,6 +80,23 @@ def in_pid_namespace(host: Host, options: str = "rw") -> Iterator[tuple[Path, su
 @pytest.fixture(scope="module")
 def sidecar(host: Host) -> Iterator[Path]:
     with in_pid_namespace(host) as (folder, _):
+        yield folder
+
+
+IMPATIENT = """
+import runpy
+from pyalluxio.fuse import connection, interrupted
+connection.UNSEEN_WRITER_WAIT_S = connection.KILLED_WRITER_WAIT_S = 0.2
+interrupted.REPEATED_WITHIN_S = 0.5
+runpy.run_module("pyalluxio", run_name="__main__")
+"""
+
+
+@pytest.fixture(scope="module")
+def caching_sidecar(host: Host) -> Iterator[Path]:
+    """A sidecar whose lookups need no master once they are cached. Outside a full run, it reacts to signals sooner."""
+    program = PROGRAM if IS_FULL else shlex.join([sys.executable, "-P", "-c", IMPATIENT])
+    with in_pid_namespace(host, "attr_timeout=600,entry_timeout=600,negative_timeout=600", program) as (folder, _):
         yield folder
 
 
@@ -303,11 +323,10 @@ def test_an_unseen_program_that_waits_for_the_cluster_can_be_killed(sidecar: Pat
 WAITS_IN_A_CALL = """
 import os, sys
 descriptor = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
-if sys.argv[2] != "write":
-    os.write(descriptor, b" new")
+os.write(descriptor, b" new")
 print(flush=True)
 sys.stdin.read()
-os.write(descriptor, b" new") if sys.argv[2] == "write" else getattr(os, sys.argv[2])(descriptor)
+getattr(os, sys.argv[2])(descriptor)
 """
 
 
@@ -315,7 +334,6 @@ os.write(descriptor, b" new") if sys.argv[2] == "write" else getattr(os, sys.arg
     ("mount", "call"),
     [
         ("plain", "close"),
-        pytest.param("plain", "write", marks=pytest.mark.full),
         pytest.param("plain", "fsync", marks=pytest.mark.full),
         pytest.param("sidecar", "close", marks=pytest.mark.full),
         pytest.param("sidecar", "fsync", marks=pytest.mark.full),
@@ -342,6 +360,152 @@ def test_a_writer_that_waits_for_the_cluster_can_be_killed(
             os.kill(cluster.master.pid, signal.SIGCONT)
     wait_until(lambda: fs.get_status(f"/{name}").length > len(b"old"), what="the commit")
     assert fs.read_bytes(f"/{name}") == (folder / name).read_bytes() == b"old new"
+
+
+# It prepares a call, and makes it when a line arrives. After a harmless signal it repeats the call.
+INTERRUPTED = """
+import os, signal, sys
+call = sys.argv[2]
+os.chdir(sys.argv[1])
+signal.signal(signal.SIGUSR1, lambda *_: os.write(1, b"signalled\\n"))
+if call == "write":
+    file = os.open("f", os.O_WRONLY | os.O_TRUNC)
+    os.write(file, b"a" * (8 << 20))
+elif call == "rename":
+    file = os.open("whole", os.O_WRONLY | os.O_CREAT)
+    os.write(file, b"whole")
+os.path.exists("new")
+print(flush=True)
+sys.stdin.readline()
+if call == "write":
+    for letter in b"bcde":
+        assert os.write(file, bytes([letter]) * 4096) == 4096
+elif call == "create":
+    file = os.open("new", os.O_WRONLY | os.O_CREAT)
+    os.write(file, b"created")
+else:
+    while True:
+        try:
+            os.rename("whole", "f") if call == "rename" else os.symlink("f", "new")
+            break
+        except InterruptedError:
+            continue
+if call != "symlink":
+    os.fsync(file)
+"""
+# The kernel function in which each call waits, and the server that is paused to make it wait. The kernel looks up the
+# target of a rename or link each time, which needs the master.
+WAITS_IN = {
+    "write": ("fuse_file_write_iter", "master"),
+    "create": ("fuse_atomic_open", "master"),
+    "rename": ("fuse_rename", "worker"),
+    "symlink": ("fuse_symlink", "worker"),
+}
+needs_stacks = pytest.mark.skipif(not Path("/proc/self/stack").exists(), reason="the kernel does not show its stacks")
+
+
+@contextlib.contextmanager
+def waiting_in(call: str, folder: Path, cluster: Cluster) -> Iterator[subprocess.Popen[bytes]]:
+    """Give a program that waits in a call, because a server is paused until the end of the block."""
+    function, server = WAITS_IN[call]
+    paused = getattr(cluster, server).pid
+    command = [sys.executable, "-S", "-c", INTERRUPTED, folder, call]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+        assert program.stdin is not None and program.stdout is not None and program.stdout.readline()
+        os.kill(paused, signal.SIGSTOP)
+        try:
+            program.stdin.close()
+            stack = Path(f"/proc/{program.pid}/stack")
+            wait_until(lambda: function in stack.read_text(), what="the request")
+            os.getxattr(folder.parent, PID_ATTRIBUTE)  # answered after the mount has read the first
+            yield program
+        finally:
+            os.kill(paused, signal.SIGCONT)
+
+
+def contents(fs: FileSystem, folder: str) -> dict[str, bytes | None]:
+    """Return the content of each file in a folder; None for one that is incomplete, or has just been deleted."""
+    found: dict[str, bytes | None] = {}
+    for status in fs.list_status(folder):
+        found[status.name] = None
+        with contextlib.suppress(FileNotFoundError):
+            found[status.name] = fs.read_bytes(status.path) if status.is_completed else None
+    return found
+
+
+def shown(folder: Path) -> dict[str, bytes] | None:
+    """Return the same through a mount; None while a file cannot be read."""
+    try:
+        return {
+            each.name: bytes(each.readlink()) if each.is_symlink() else each.read_bytes() for each in folder.iterdir()
+        }
+    except OSError:
+        return None
+
+
+@needs_stacks
+@pytest.mark.parametrize(
+    ("mount", "call", "expected"),
+    [
+        ("caching_sidecar", "write", {"f": b"old"}),
+        ("caching_sidecar", "create", {"f": b"old"}),
+        ("caching_sidecar", "rename", {"f": b"whole"}),
+        pytest.param("caching_sidecar", "symlink", {"f": b"old", "new": b"f"}, marks=pytest.mark.full),
+        pytest.param("plain", "write", {"f": b"old"}, marks=pytest.mark.full),
+        pytest.param("plain", "rename", {"f": b"whole"}, marks=pytest.mark.full),
+    ],
+)
+def test_a_program_that_waits_in_a_change_can_be_killed(
+    cluster: Cluster,
+    host: Host,
+    fs: FileSystem,
+    name: str,
+    mount: str,
+    call: str,
+    expected: dict[str, bytes],
+    request: pytest.FixtureRequest,
+) -> None:
+    """Its pod could not be deleted while the cluster was away. The half file that its exit closes must be dropped."""
+    folder = request.getfixturevalue(mount) / name
+    fs.write_bytes(f"/{name}/f", b"old", recursive=True)
+    with waiting_in(call, folder, cluster) as program:
+        program.kill()
+        assert program.wait(30) == -signal.SIGKILL
+    if call in ("write", "create"):  # the cluster looks right before the mount has decided, too
+        wait_until(lambda: f"The changes of /{name}/" in host.log_text(), 30, "the end of the draft")
+    wait_until(lambda: contents(fs, f"/{name}") == shown(folder) == expected, 30, "the end of the call")
+    for each in ("new", "whole", "f"):  # every name is usable again
+        (folder / each).write_bytes(b"next")
+        assert (folder / each).read_bytes() == b"next"
+
+
+@needs_stacks
+@pytest.mark.parametrize(
+    ("call", "expected"),
+    [
+        ("write", {"f": b"a" * (8 * MB) + b"".join(bytes([letter]) * 4096 for letter in b"bcde")}),
+        ("create", {"f": b"old", "new": b"created"}),
+        ("rename", {"f": b"whole"}),
+        ("symlink", {"f": b"old", "new": b"f"}),
+    ],
+    ids=WAITS_IN,
+)
+def test_an_unseen_program_can_repeat_a_change_after_a_harmless_signal(
+    caching_sidecar: Path, cluster: Cluster, fs: FileSystem, name: str, call: str, expected: dict[str, bytes]
+) -> None:
+    """The mount cannot tell it from SIGKILL. No byte may be written twice, and no call may fail on its own work."""
+    folder = caching_sidecar / name
+    fs.write_bytes(f"/{name}/f", b"old", recursive=True)
+    with waiting_in(call, folder, cluster) as program:
+        assert program.stdout is not None
+        for _ in range(2):  # the repetition is interrupted, too
+            program.send_signal(signal.SIGUSR1)
+            assert program.stdout.readline() == b"signalled\n"
+            wait_until(
+                lambda: WAITS_IN[call][0] in Path(f"/proc/{program.pid}/stack").read_text(), what="the repetition"
+            )
+    assert program.returncode == 0
+    assert contents(fs, f"/{name}") == shown(folder) == expected
 
 
 # --- memory maps and refused writes ----------------------------------------------------------------------------------

@@ -1,12 +1,15 @@
 """The connection to the kernel: reads requests from /dev/fuse on the event loop, and runs each as a task.
 
 The kernel lets a program wait for a request until it is answered, even after SIGKILL. It reports every signal as an
-interrupt, harmless ones too. So a request is cancelled only if its caller is being killed and it changes nothing.
-If /proc does not show the caller, any signal may be the fatal one: the request then gets some seconds, which cover a
-fail-over, and fails with EINTR.
+interrupt, harmless ones too. So a request gets EINTR only if its caller is being killed. If /proc does not show the
+caller, any signal may be the fatal one: the request then gets some seconds, which cover a fail-over, before its EINTR.
 
-A write, fsync or close is never cancelled, since other programs may share its file. It is answered early, so that its
-caller can die, and the work goes on. The write of an unseen caller is the exception: one that is alive would repeat it.
+A caller that is alive repeats the call, and what becomes of the first one has to allow that:
+
+- A request that changes nothing is cancelled.
+- A write is withdrawn, so that it writes no byte.
+- A close, an fsync or a change of attributes goes on, since doing it twice is harmless. Later ones wait for it.
+- A change of a name goes on, and its repetition gets its result: see `interrupted`.
 """
 
 from __future__ import annotations
@@ -14,7 +17,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-import math
 import os
 import struct
 from collections.abc import Awaitable, Callable, Sequence
@@ -30,17 +32,24 @@ log = logging.getLogger(__name__)
 # Read-ahead and releases. Every other request has a thread waiting for it, which bounds their number.
 BACKGROUND_REQUESTS_MAX = 64
 KILLED_CHECK_S = 0.2
-UNSEEN_CALLER_WAIT_S = 3.0
-# A write, fsync or close gets so long to finish after a fatal signal, and after a signal that may be harmless.
-KILLED_WRITER_WAIT_S, UNSEEN_WRITER_WAIT_S = 1.0, 10.0
-_ANSWERABLE_EARLY = frozenset({Op.WRITE, Op.FSYNC, Op.FLUSH})
-_AFTER_UNFINISHED = _ANSWERABLE_EARLY | {Op.RELEASE}
+# A change gets so long to finish after a fatal signal.
+KILLED_WRITER_WAIT_S = 1.0
+# How long a request gets after a signal that may be harmless. A change gets longer: writers also wait for space in the
+# cache, a close cannot be repeated, and programs that use SA_RESTART do not expect EINTR from a file.
+UNSEEN_CALLER_WAIT_S, UNSEEN_WRITER_WAIT_S = 3.0, 10.0
+_REPEATABLE = frozenset({Op.FSYNC, Op.FLUSH, Op.SETATTR, Op.FALLOCATE})
+_AFTER_UNFINISHED = _REPEATABLE | {Op.WRITE, Op.RELEASE}
+_CHANGING_NAMES = frozenset(
+    {Op.CREATE, Op.MKDIR, Op.MKNOD, Op.SYMLINK, Op.UNLINK, Op.RMDIR, Op.RENAME, Op.RENAME2, Op.SETXATTR, Op.REMOVEXATTR}
+)
 _CANCELLABLE = frozenset(
-    {Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READ, Op.READDIRPLUS, Op.STATFS, Op.ACCESS, Op.GETXATTR, Op.LISTXATTR}
+    {Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READ, Op.OPENDIR, Op.READDIRPLUS, Op.STATFS, Op.ACCESS}
+    | {Op.GETXATTR, Op.LISTXATTR}
 )
 _WITHOUT_REPLY = frozenset({Op.FORGET, Op.BATCH_FORGET, Op.INTERRUPT})
 
 Handler = Callable[[Request], Awaitable[bytes]]
+Answering = asyncio.Task[tuple[int, bytes]]  # its result is the errno, or 0 and the reply
 
 
 class Operations(Protocol):
@@ -49,6 +58,8 @@ class Operations(Protocol):
     def handler(self, request: Request) -> Handler | None: ...
     def forget(self, node_id: int, lookups: int) -> None: ...
     def report(self, request: Request, error: Exception) -> None: ...
+    def withdraw_write(self, request: Request) -> bool: ...
+    def continue_interrupted(self, request: Request, answering: Answering, *, may_be_repeated: bool) -> None: ...
 
 
 class Connection:
@@ -60,7 +71,7 @@ class Connection:
         self._read_ahead_bytes = read_ahead_bytes
         self._loop = asyncio.get_running_loop()
         self._buffer = memoryview(bytearray(protocol.TRANSFER_BYTES_MAX + 4096))
-        self._running: dict[int, tuple[Request, asyncio.Task[None]]] = {}
+        self._running: dict[int, tuple[Request, Answering]] = {}
         self._answered_early: set[int] = set()  # of the running requests
         self._kernel_minor = 0
         self.started: asyncio.Future[None] = self._loop.create_future()
@@ -121,11 +132,11 @@ class Connection:
             self._loop.remove_reader(self._descriptor)
             self.ended.set()
 
-    async def _answer(self, handler: Handler, request: Request) -> None:
+    async def _answer(self, handler: Handler, request: Request) -> tuple[int, bytes]:
         result, number = b"", errno.EINTR
         try:
             if self._answered_early and request.op in _AFTER_UNFINISHED and (earlier := self._unfinished(request)):
-                await asyncio.wait([task for _, task in earlier])
+                await asyncio.wait(earlier)
             result, number = await handler(request), 0
         except (AlluxioError, OSError) as error:
             number = errno_of(error)
@@ -143,11 +154,12 @@ class Connection:
                 self._answered_early.remove(request.id)
             else:
                 self._send(request.id, -number, result)
+        return number, result
 
-    def _unfinished(self, request: Request) -> list[tuple[Request, asyncio.Task[None]]]:
-        """Return the running requests for the same node that were answered early."""
+    def _unfinished(self, request: Request) -> list[Answering]:
+        """Return the running requests for the same file that were answered early."""
         running = (self._running[request_id] for request_id in self._answered_early)
-        return [(other, task) for other, task in running if other.node_id == request.node_id]
+        return [task for other, task in running if other.node_id == request.node_id and other.op in _AFTER_UNFINISHED]
 
     def _send(self, request_id: int, error: int, result: bytes = b"") -> None:
         if self._descriptor < 0:
@@ -179,28 +191,31 @@ class Connection:
         request, task = self._running.get(request_id, (None, None))
         if request is None or task is None or request_id in self._answered_early:
             return
-        if request.op in _CANCELLABLE:
-            killed_s, unseen_s = KILLED_CHECK_S, UNSEEN_CALLER_WAIT_S
-        elif request.op in _ANSWERABLE_EARLY:
-            killed_s, unseen_s = KILLED_WRITER_WAIT_S, math.inf if request.op == Op.WRITE else UNSEEN_WRITER_WAIT_S
-        else:
-            return
+        killed_s, unseen_s = self._patience_s(request)
         is_killed = callers.is_being_killed(request.pid) if waited_s >= killed_s else False
-        if not (is_killed or (is_killed is None and waited_s >= unseen_s)):
+        is_due = is_killed or (is_killed is None and waited_s >= unseen_s)
+        if not (is_due and self._interrupt(request, task, may_be_repeated=not is_killed)):
             self._loop.call_later(KILLED_CHECK_S, self._end_if_killed, request_id, waited_s + KILLED_CHECK_S)
-        elif request.op in _CANCELLABLE:
-            task.cancel()
-        elif request.op != Op.WRITE:
-            self._answer_early(request, -errno.EINTR)
-        elif any(other.op == Op.WRITE for other, _ in self._unfinished(request)):
-            task.cancel()  # it has not begun, and the kernel would send further parts for as long as they succeed
-        else:
-            # Only the kernel sees this. It moves the file's size and position behind the bytes that will be written.
-            self._answer_early(request, 0, protocol.WORD.pack(max(0, len(request.body) - protocol.WRITE_IN.size)))
 
-    def _answer_early(self, request: Request, error: int, result: bytes = b"") -> None:
+    def _patience_s(self, request: Request) -> tuple[float, float]:
+        """Return how long a request may go on after a signal: if its caller is being killed, and if that is unknown."""
+        if request.op in _CANCELLABLE:
+            return KILLED_CHECK_S, UNSEEN_CALLER_WAIT_S
+        # A killed program closes its files. If a call for this one has waited in vain already, so would the close.
+        is_exit = request.op == Op.FLUSH and bool(self._unfinished(request))
+        return KILLED_WRITER_WAIT_S, KILLED_WRITER_WAIT_S if is_exit else UNSEEN_WRITER_WAIT_S
+
+    def _interrupt(self, request: Request, task: Answering, *, may_be_repeated: bool) -> bool:
+        """End a running request with EINTR; return False if it has to finish first."""
+        if request.op in _CANCELLABLE:
+            return task.cancel()
+        if request.op in _CHANGING_NAMES:
+            self._operations.continue_interrupted(request, task, may_be_repeated=may_be_repeated)
+        elif not (self._operations.withdraw_write(request) if request.op == Op.WRITE else request.op in _REPEATABLE):
+            return False
         self._answered_early.add(request.id)
-        self._send(request.id, error, result)
+        self._send(request.id, -errno.EINTR)
+        return True
 
     def _negotiate(self, request: Request) -> None:
         major, minor, _, offered = protocol.INIT_IN.unpack_from(request.body)

@@ -108,6 +108,13 @@ class Streamed:
             await self._append(bytes(min(CHUNK_BYTES, offset - self.length)))
         await self._append(data)
 
+    async def make_room(self, offset: int, count: int) -> None:
+        """Wait for the workers now, so that a write of `count` bytes at this offset will not have to."""
+        if offset > self.length:
+            await self.write(offset, b"")
+        if len(self._gathered) + count >= CHUNK_BYTES:
+            await self._sent()
+
     @property
     def file_id(self) -> int | None:
         """The id of the file that is being written."""

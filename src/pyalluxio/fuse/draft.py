@@ -76,6 +76,18 @@ class _Original(NamedTuple):
     checksum: int | None
 
 
+class Write:
+    """Whether one write takes place. It waits for the cluster before it begins, and until then it can be withdrawn."""
+
+    has_begun = False
+    is_withdrawn = False
+
+    def begin(self) -> bool:
+        """Pass the point of no return; return False if the write was withdrawn."""
+        self.has_begun = not self.is_withdrawn
+        return self.has_begun
+
+
 class Draft:
     """The changes of one node, shared by all its descriptors. Callers are inside the gate.
 
@@ -130,8 +142,10 @@ class Draft:
             count = max(0, min(count, self._node.attributes.size_bytes - offset))
             return (await content.read(offset, count)).ljust(count, b"\0")
 
-    async def write(self, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False) -> None:
-        """Write all of `data` for a descriptor with these flags.
+    async def write(
+        self, call: Write, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False
+    ) -> None:
+        """Write all of `data` for a descriptor with these flags, or nothing if the call is withdrawn in time.
 
         The kernel keeps what was written to a memory map, even if this fails.
         """
@@ -139,6 +153,8 @@ class Draft:
         is_append = bool(flags & os.O_APPEND) and not is_mapped
 
         async def write() -> None:
+            if call.is_withdrawn:
+                return
             size, was_dirty = node.attributes.size_bytes, node.is_dirty
             node.is_dirty |= is_mapped
             if not is_append or (offset != size and self._original is None):
@@ -147,12 +163,13 @@ class Draft:
                 self._appended_from = size
             if self._original is None or not is_append:
                 try:
-                    await self._write(offset, data, flags, is_mapped=is_mapped)
+                    await self._write(call, offset, data, flags, is_mapped=is_mapped)
                     return
                 except (AlluxioError, OSError) as error:
                     if not await self._keep_only_appended(error):
                         raise
-            await self._write_appended(data)
+            if call.begin():
+                await self._write_appended(data)
 
         # A log that lacks a refused line is still worth continuing.
         await self._change(write, leaves_gap=not is_append)
@@ -181,8 +198,8 @@ class Draft:
 
         await self._change(truncate)
 
-    async def refuse_mapped(self, error: Exception) -> None:
-        """Count a failed read of a memory map as a refused write: the program gets SIGBUS amid its changes."""
+    async def refuse(self, error: Exception) -> None:
+        """Count an error that has kept a program from finishing its changes as a refused write."""
 
         async def refuse() -> None:
             raise error
@@ -281,7 +298,9 @@ class Draft:
         name = self._node.name
         return stale(f'"{name}" was replaced, renamed or deleted by another client while it was open. Open it again.')
 
-    async def _write(self, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False) -> None:
+    async def _write(
+        self, call: Write, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False
+    ) -> None:
         self._check_is_whole()
         if await self._is_stored_already(offset, data):
             return
@@ -291,7 +310,16 @@ class Draft:
         is_own = self._content is not None or self._has_committed or self._budget.allows(0, size)
         staging = options.staging or (options.temporary if is_own and (is_mapped or sets_size) else None)
         await self._cancel_upload(offset)
+        former = self._content
         content = await self._content_for(offset, offset + len(data), staging)
+        if isinstance(content, Streamed):
+            await content.make_room(offset, len(data))
+        if not call.begin():
+            if content is not former and content.length == offset < size:
+                raise Refused(errno.EIO, "A signal has interrupted a write that had begun to replace bytes.")
+            if content.length > size:  # the zeros before the offset have been sent
+                self._changed(content.length)
+            return
         self._node.is_dirty = True  # also if only a part is written
         await content.write(offset, data)
         self.is_sized_ahead = (self.is_sized_ahead or sets_size) and not is_mapped
@@ -462,7 +490,7 @@ class Draft:
         own.merge(other._unchanged, facts)
         facts.mode, facts.owner, facts.group, facts.xattr = own.mode, own.owner, own.group, own.xattr
         async for chunk in chunks(appended, 0, appended.length):
-            await self._write(facts.size_bytes, chunk, os.O_APPEND)
+            await self._write(Write(), facts.size_bytes, chunk, os.O_APPEND)
         await self._commit()
         if isinstance(self._content, Local):
             return _Original(facts.size_bytes, await checksum(self._content, facts.size_bytes))

@@ -7,6 +7,9 @@ still open for writing and another FLUSH will come.
 If /proc does not show the processes, a commit could put a half-written file in place of the old one. FLUSH then only
 uploads, which finds most errors, and RELEASE commits. Appends are the exception: they replace no bytes, and a close
 that succeeds must mean that they are stored.
+
+A write that was interrupted and not repeated shows that its program was killed, or gave up, in the middle of the file.
+The close of that handle fails, and its release discards the draft unless the file has other writers.
 """
 
 from __future__ import annotations
@@ -31,8 +34,9 @@ from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirec
 from pyalluxio.fuse import callers
 from pyalluxio.fuse.attributes import Attributes
 from pyalluxio.fuse.content import Budget
-from pyalluxio.fuse.draft import Draft
+from pyalluxio.fuse.draft import Draft, Write
 from pyalluxio.fuse.nodes import Node
+from pyalluxio.fuse.protocol import Request
 from pyalluxio.fuse.reading import Reading
 from pyalluxio.fuse.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.tree import Tree
@@ -48,6 +52,7 @@ RELEASE_WITHIN_S = 2.0
 CREATION_WAIT_S, CREATION_POLL_S = 2.0, 0.02
 # Opens that the kernel was told to start again are remembered for so long, and so many of them.
 RESTARTED_S, RESTARTED_MAX = 10.0, 1024
+_NOT_REPEATED = "A signal has interrupted a write, and the program has not repeated it."
 
 
 class Handle(NamedTuple):
@@ -58,6 +63,7 @@ class Handle(NamedTuple):
     draft: Draft | None
     opener_pid: int
     writer_pids: list[int]  # the latest last
+    unwritten: set[int]  # the offsets of interrupted writes that were not repeated yet
 
 
 class Files:
@@ -69,6 +75,7 @@ class Files:
         self._handles: dict[int, Handle] = {}
         self._handle_ids = count(1)
         self._drafts: dict[Node, Draft] = {}
+        self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
         self._restarted: dict[tuple[int, Node | None, str], float] = {}  # by thread, directory and name
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
@@ -87,7 +94,7 @@ class Files:
                 else:
                     file = await self._open_reader(node)
             draft = self._join_draft(node) if is_writing(flags) else None
-            handle_id = self._add(Handle(node, Reading(tree, node, file), draft, pid, []))
+            handle_id = self._add(Handle(node, Reading(tree, node, file), draft, pid, [], set()))
             if draft is not None and flags & os.O_TRUNC:
                 try:
                     await draft.truncate(0)
@@ -99,7 +106,17 @@ class Files:
     def open_created(self, node: Node, writer: AsyncFileWriter, pid: int) -> int:
         """Return the handle of a file that was just created."""
         self._drafts[node] = Draft(self._tree, node, self._budget, writer)
-        return self._add(Handle(node, Reading(self._tree, node), self._join_draft(node), pid, []))
+        return self._add(Handle(node, Reading(self._tree, node), self._join_draft(node), pid, [], set()))
+
+    async def discard_created(self, handle_id: int) -> None:
+        """Delete a file that was just created, since its handle has not reached the program."""
+        node, _, draft, *_ = self._handle(handle_id)
+        assert draft is not None
+        async with self._tree.gate.using(node):
+            try:
+                await draft.refuse(Refused(errno.EINTR, "A signal has interrupted its creation."))
+            finally:
+                await self._release(handle_id)
 
     def restart_open(self, directory: Node | None, name: str, pid: int) -> Refused:
         """Return the error on which the kernel looks a name up and opens it again, which it does only once."""
@@ -122,20 +139,36 @@ class Files:
                 return await reading.read(offset, count) if data is None else data
             except (AlluxioError, OSError) as error:
                 if handle.draft is not None and await self._ask_proc(callers.has_mapped, node, pid) is not False:
-                    await handle.draft.refuse_mapped(error)
+                    await handle.draft.refuse(error)  # the program gets SIGBUS amid its changes
                 raise
 
     async def write(
-        self, handle_id: int, offset: int, data: memoryview, flags: int, pid: int, *, is_mapped: bool
+        self, request: Request, handle_id: int, offset: int, data: memoryview, flags: int, *, is_mapped: bool
     ) -> None:
         """Write all of `data`; `flags` are those that the descriptor has now."""
-        node, _, draft, _, writer_pids = self._handle(handle_id)
-        if draft is None:
-            raise Refused(errno.EBADF)
-        if not is_mapped and pid not in writer_pids:
-            writer_pids[:] = [*writer_pids, pid][-WRITERS_MAX:]
-        async with self._tree.gate.using(node):
-            await draft.write(offset, data, flags, is_mapped=is_mapped)
+        write = self._writes.setdefault(request.id, Write())
+        try:
+            node, _, draft, _, writer_pids, unwritten = self._handle(handle_id)
+            if draft is None:
+                raise Refused(errno.EBADF)
+            if not is_mapped and request.pid not in writer_pids:
+                writer_pids[:] = [*writer_pids, request.pid][-WRITERS_MAX:]
+            async with self._tree.gate.using(node):
+                await draft.write(write, offset, data, flags, is_mapped=is_mapped)
+            if unwritten and not write.is_withdrawn:
+                unwritten -= {start for start in unwritten if offset <= start < offset + len(data)}
+        finally:
+            del self._writes[request.id]
+
+    def withdraw_write(self, request_id: int, handle_id: int, offset: int, flags: int) -> bool:
+        """Keep a running write from writing any byte; return False if it has begun to."""
+        write = self._writes.setdefault(request_id, Write())  # it may still wait for an earlier request
+        if write.has_begun:
+            return False
+        write.is_withdrawn = True
+        if not flags & os.O_APPEND and handle_id in self._handles:  # a log that lacks a line is still worth keeping
+            self._handles[handle_id].unwritten.add(offset)
+        return True
 
     async def truncate(self, node: Node, size_bytes: int) -> None:
         """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""
@@ -158,7 +191,7 @@ class Files:
 
     async def flush(self, handle_id: int, pid: int) -> None:
         """Handle the close of one descriptor."""
-        node, _, draft, opener_pid, writer_pids = self._handle(handle_id)
+        node, _, draft, opener_pid, writer_pids, unwritten = self._handle(handle_id)
         if draft is None:
             return
         is_held: bool | None = False
@@ -167,6 +200,8 @@ class Files:
             is_held = await self._ask_proc(question, node, [opener_pid, *writer_pids], pid)
             if is_held and node.is_dirty:
                 return
+            if unwritten:  # only the release discards: this may be a child's close, while its parent repeats the write
+                raise Refused(errno.EIO, _NOT_REPEATED)
         async with self._tree.gate.using(node):
             await (draft.upload() if is_held is None and not draft.only_appends else draft.commit())
 
@@ -217,11 +252,13 @@ class Files:
         is_unused  no program has one: the kernel drops the last RELEASE if that ends a lazily unmounted folder
         unmounted_s  when the kernel disconnected, if it did: it drops the RELEASE of a file that was closed just before
         """
+        half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
             closed_s = draft.closed_in_doubt_s
-            if is_unused or (
+            is_closed = is_unused or (
                 closed_s is not None and unmounted_s is not None and unmounted_s - closed_s < RELEASE_WITHIN_S
-            ):
+            )
+            if is_closed and node not in half_written:
                 with contextlib.suppress(AlluxioError, OSError):  # the draft logs it
                     await draft.commit()
             elif node.is_dirty and not node.is_deleted:
@@ -304,9 +341,11 @@ class Files:
         return handle_id
 
     async def _release(self, handle_id: int) -> None:
-        node, reading, draft, *_ = self._handles.pop(handle_id)
+        node, reading, draft, *_, unwritten = self._handles.pop(handle_id)
         try:
             if draft is not None:
+                if unwritten and draft.writers == 1:
+                    await draft.refuse(Refused(errno.EIO, _NOT_REPEATED))
                 await self._leave_draft(node, draft)
         finally:
             node.handles -= 1

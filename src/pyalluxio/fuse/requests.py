@@ -14,8 +14,9 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.fuse import protocol
 from pyalluxio.fuse.attributes import SYMLINK, Attributes, inode_number, kind_of
-from pyalluxio.fuse.connection import Handler
+from pyalluxio.fuse.connection import Answering, Handler
 from pyalluxio.fuse.files import Files, is_writing
+from pyalluxio.fuse.interrupted import InterruptedChanges
 from pyalluxio.fuse.listing import Listing
 from pyalluxio.fuse.metadata import Metadata, Wanted
 from pyalluxio.fuse.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
@@ -49,6 +50,7 @@ class Requests:
         self._files = Files(tree)
         self._names = Names(tree, self._files)
         self._metadata = Metadata(tree, self._files)
+        self._interrupted = InterruptedChanges(tree, self._files)
         self._listings: dict[int, Listing] = {}
         self._listing_ids = count(1)
         self._capacity = b"", 0.0  # the reply, and until when it is valid
@@ -63,7 +65,18 @@ class Requests:
         handler, users = self._handlers.get(request.op), self._only_users
         if handler is not None and users and request.uid not in users and request.op not in _OF_OPEN_FILES:
             return _refuse_user
+        if handler is not None and self._interrupted.pending:
+            return self._interrupted.handler(request, handler)
         return handler
+
+    def withdraw_write(self, request: Request) -> bool:
+        """Keep a running write from writing any byte; return False if it has begun to."""
+        handle_id, offset, _, _, flags = protocol.WRITE_IN.unpack_from(request.body)
+        return self._files.withdraw_write(request.id, handle_id, offset, flags)
+
+    def continue_interrupted(self, request: Request, answering: Answering, *, may_be_repeated: bool) -> None:
+        """Take over a running change of a name, whose caller gets EINTR."""
+        self._interrupted.add(request, answering, may_be_repeated=may_be_repeated)
 
     def forget(self, node_id: int, lookups: int) -> None:
         """Take note that the kernel has dropped a node."""
@@ -244,9 +257,7 @@ class Requests:
         data = memoryview(request.body)[protocol.WRITE_IN.size :]
         if len(data) != size:
             raise Refused(errno.EINVAL, f"A write of {size} bytes has come with {len(data)}.")
-        await self._files.write(
-            handle_id, offset, data, flags, request.pid, is_mapped=bool(kind & protocol.WRITE_MAPPED)
-        )
+        await self._files.write(request, handle_id, offset, data, flags, is_mapped=bool(kind & protocol.WRITE_MAPPED))
         return WORD.pack(size)
 
     async def _fallocate(self, request: Request) -> bytes:
