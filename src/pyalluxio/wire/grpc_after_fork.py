@@ -27,6 +27,7 @@ from weakref import ref
 from grpc import __version__ as _VERSION  # noqa: N812
 
 from pyalluxio.errors import FailedPrecondition
+from pyalluxio.wire import tls
 
 _LIBRARY = "grpc._cython.cygrpc"
 # The modules of a client that import gRPC, in the order of their imports.
@@ -127,7 +128,7 @@ def _check_copy() -> None:
     def call(listener: socket.socket) -> None:
         try:
             target = f"unix-abstract:{listener.getsockname()[1:].decode()}"
-            channel = fresh.insecure_channel(target, [("grpc.enable_http_proxy", 0)])
+            channel = tls.connect(target, [("grpc.enable_http_proxy", 0)], None)  # it uses the new copy
             keep(channel)
             with channel:
                 # On a busy machine a call may end before it has connected. Closing the listener ends the loop.
