@@ -8,25 +8,35 @@ handles and PyArrow's writers, which own the file below them. Half a file must n
 - Elsewhere the file is discarded if the exception is ending a `with` block of a caller, which is that of a wrapper.
 - Every other `close` completes the file. A program may write a report while it handles an error.
 
+Python has no interface that tells the last two cases apart: in both, `close` has no arguments and `sys.exception()` is
+the same. A simpler rule would either publish half a file or discard a whole one. So the instruction that each caller is
+executing decides. Instructions may change with any release of Python, which is why `require_known_python` tries the
+method out before the first file is created.
+
 A forked child inherits the open files of its parent, and closes them when it leaves their `with` blocks or ends. They
 still belong to the parent, so in the child they count as closed, and neither `close` nor `cancel` does anything.
 """
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import logging
 import os
+import platform
 import sys
 from collections.abc import Iterator
 from enum import Enum
 from opcode import opmap
 from types import FrameType
 
-from pyalluxio.errors import InvalidArgument
+from pyalluxio.errors import InvalidArgument, Unimplemented
 
 log = logging.getLogger(__name__)
 
-_LEAVES_WITH = opmap["WITH_EXCEPT_START"]  # calls `__exit__` with the exception
+_LEAVES_WITH = opmap.get("WITH_EXCEPT_START")  # calls `__exit__` or `__aexit__` with the exception
+# In an `async with`, these follow it, and await the result of `__aexit__`.
+_AWAITING = frozenset(map(opmap.get, ("GET_AWAITABLE", "PUSH_NULL", "LOAD_CONST", "SEND", "CACHE", "YIELD_VALUE")))
 _CLOSING = frozenset({"close", "__exit__", "__del__"})
 
 _fork_depth = 0  # each write asks for it, and the process id would take a system call
@@ -103,7 +113,7 @@ class DiscardOnError:
         if self._is_in_with:
             self.is_waiting = True
             return OnClose.WAIT
-        if not _is_ending_with():
+        if not any(map(_is_leaving_with, _callers())):
             return OnClose.COMPLETE
         log.warning(
             "%s is discarded, because %s ended the `with` block that wrote it.", self._path, type(error).__name__
@@ -111,9 +121,76 @@ class DiscardOnError:
         return OnClose.DISCARD
 
 
-def _is_ending_with() -> bool:
-    """Return whether a caller is leaving a `with` block by an exception."""
-    return any(frame.f_lasti >= 0 and frame.f_code.co_code[frame.f_lasti] == _LEAVES_WITH for frame in _callers())
+def require_known_python() -> None:
+    """Raise Unimplemented if this interpreter does not show that an exception is ending a `with` block.
+
+    Call it before a file is created, so that nothing has been replaced or written when it fails.
+    """
+    if not _passes_self_check():
+        raise Unimplemented(
+            f"Cannot write files with {platform.python_implementation()} {platform.python_version()}: pyalluxio cannot "
+            "detect there that an exception ends a `with` block, and would store half-written files. Use CPython 3.11 "
+            "to 3.14, or upgrade pyalluxio."
+        )
+
+
+@functools.cache
+def _passes_self_check() -> bool:
+    """Close a probe in each way that `on_close` has to tell apart, and return whether all were recognized."""
+    probe = _Probe()
+
+    async def close_in_each_way() -> None:
+        with probe:
+            pass
+        with probe:
+            raise LookupError
+        async with probe:
+            pass
+        async with probe:
+            raise LookupError
+        try:
+            raise LookupError
+        except LookupError:
+            probe.close()
+
+    try:
+        with contextlib.suppress(StopIteration):
+            close_in_each_way().send(None)
+    except Exception:
+        log.warning("This interpreter does not show the instructions of callers.", exc_info=True)
+        return False
+    return probe.verdicts == [False, True, False, True, False]
+
+
+class _Probe:
+    """Records for each close whether its direct caller seems to be leaving a `with` block by an exception."""
+
+    def __init__(self) -> None:
+        self.verdicts: list[bool] = []
+
+    def close(self, *_: object) -> bool:
+        self.verdicts.append(_is_leaving_with(sys._getframe(1)))
+        return True  # as `__exit__`, it swallows the exception
+
+    def __enter__(self) -> None:
+        return
+
+    __exit__ = close
+
+    async def __aenter__(self) -> None:
+        return
+
+    async def __aexit__(self, *_: object) -> bool:
+        self.verdicts.append(_is_leaving_with(sys._getframe(1)))
+        return True
+
+
+def _is_leaving_with(frame: FrameType) -> bool:
+    """Return whether a frame is leaving a `with` or `async with` block by an exception."""
+    code, offset = frame.f_code.co_code, frame.f_lasti
+    while offset > 0 and code[offset] in _AWAITING:
+        offset -= 2  # the size of an instruction
+    return offset >= 0 and code[offset] == _LEAVES_WITH
 
 
 def _is_closing() -> bool:
