@@ -25,7 +25,7 @@ from tests.state_digest import digest
 
 if TYPE_CHECKING:
     from tests.sim.member import Member
-    from tests.sim.simulation import Simulation
+    from tests.sim.world import World
 
 MISSING = None
 DIGEST_EVERY = 25
@@ -87,7 +87,7 @@ class Versions:
 class Checker:
     """Knows what was committed; every member and every client reports to it."""
 
-    def __init__(self, sim: Simulation, watched: tuple[str, ...], directories: tuple[str, ...]) -> None:
+    def __init__(self, sim: World, watched: tuple[str, ...], directories: tuple[str, ...]) -> None:
         self._sim = sim
         self.agreed: list[Entry] = []
         self.leaders: dict[int, PeerId] = {}

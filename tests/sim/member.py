@@ -24,7 +24,7 @@ from tests.sim.master import SimMaster
 from tests.sim.node import SimNode, ignore
 
 if TYPE_CHECKING:
-    from tests.sim.simulation import Simulation
+    from tests.sim.world import World
 
 LOG_KEPT_MAX = 20
 
@@ -32,7 +32,7 @@ LOG_KEPT_MAX = 20
 class Member:
     """A machine; `node` and `master` are those of the process that runs, if `is_alive`."""
 
-    def __init__(self, sim: Simulation, peer: Peer, configuration: Configuration, rng: random.Random) -> None:
+    def __init__(self, sim: World, peer: Peer, configuration: Configuration, rng: random.Random) -> None:
         self.sim = sim
         self.peer = peer
         self.id = peer.id

@@ -31,6 +31,10 @@ class Weather:
         self.slow_until.clear()
 
 
+def _ignore() -> None:
+    """The sender does not learn of a loss."""
+
+
 class Network:
     """Carries things between named ends. `at(time, function, *arguments)` schedules; `count` hears of trouble."""
 
@@ -53,15 +57,19 @@ class Network:
     def is_blocked(self, sender: str, to: str) -> bool:
         return (sender, to) in self.weather.blocked
 
-    def send(self, sender: str, to: str, arrive: Callable[..., None], *arguments: Any) -> None:
-        """Have `arrive(*arguments)` called after a while; perhaps twice, perhaps never."""
+    def send(
+        self, sender: str, to: str, arrive: Callable[..., None], *arguments: Any, lost: Callable[[], None] = _ignore
+    ) -> None:
+        """Have `arrive(*arguments)` called after a while; perhaps twice, perhaps never: then `lost` is called."""
         weather, rng = self.weather, self._rng
         way = (sender, to)
         if way in weather.blocked:
             self._count_blocked(way)
+            lost()
             return
         if rng.random() < weather.loss:
             self._count("message lost")
+            lost()
             return
         copies = 2 if weather.repetition and rng.random() < weather.repetition else 1
         if copies > 1:
@@ -79,7 +87,7 @@ class Network:
             if due > self._now() + DELAYED_S:
                 self._count("message delayed")
             epoch = self._epochs.get(way, 0)
-            self._at(due, self._arrive, way, epoch, arrive, arguments)
+            self._at(due, self._arrive, way, epoch, arrive, arguments, lost)
 
     def cut(self, one: str, other: str) -> None:
         """Break the connections between two ends; new ones may be made at once."""
@@ -87,7 +95,12 @@ class Network:
             self._epochs[way] = self._epochs.get(way, 0) + 1
 
     def _arrive(
-        self, way: tuple[str, str], epoch: int, arrive: Callable[..., None], arguments: tuple[Any, ...]
+        self,
+        way: tuple[str, str],
+        epoch: int,
+        arrive: Callable[..., None],
+        arguments: tuple[Any, ...],
+        lost: Callable[[], None],
     ) -> None:
         if way in self.weather.blocked:
             self._count_blocked(way)
@@ -95,6 +108,8 @@ class Network:
             self._count("message lost with its connection")
         else:
             arrive(*arguments)
+            return
+        lost()
 
     def _count_blocked(self, way: tuple[str, str]) -> None:
         is_one_way = way[::-1] not in self.weather.blocked

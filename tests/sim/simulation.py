@@ -9,13 +9,7 @@ a leader, take a write, and bring every voter to the same state within `HEALED_W
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import logging
-import random
 import sys
-import traceback
-from collections import deque
-from collections.abc import Callable
 from typing import Any
 
 from msgspec.structs import replace
@@ -25,30 +19,24 @@ from pyalluxio.journal.entries import OperationId
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.master.state.validate import validate
 from pyalluxio.raft.messages import (
-    AppendReply,
-    AppendRequest,
     Configuration,
     Message,
     Peer,
-    PeerId,
-    Role,
     VoteReply,
-    VoteRequest,
 )
 from tests.sim.chaos import Chaos
-from tests.sim.checker import HEALED, Checker, Violation, check
+from tests.sim.checker import HEALED, Violation, check
 from tests.sim.clients import DIRECTORIES, WATCHED, Client
 from tests.sim.loop import VirtualLoop
 from tests.sim.master import SimMaster
 from tests.sim.member import Member
-from tests.sim.network import CLOSED_AFTER_S, Network
 from tests.sim.node import SimNode
 from tests.sim.plots import Plots
+from tests.sim.world import World, peer_of
 from tests.state_digest import differences, digest
 
 TROUBLE_S = 4.0
 HEALED_WITHIN_S = 20.0
-EVENTS_KEPT = 4000
 LAG_MAX = 5
 # Runs with odd seeds from here on have direct links. In all others every message is on its own, as with gRPC.
 DIRECT_FROM = 1001
@@ -62,20 +50,14 @@ OPTIONS = JournalOptions(
 )
 
 
-class Simulation:
-    """The world of one run."""
+class Simulation(World):
+    """One run of masters and their clients."""
+
+    module = "tests.sim.simulation"
 
     def __init__(self, seed: int) -> None:
-        self.seed = seed
+        super().__init__(seed, VirtualLoop(), WATCHED, DIRECTORIES)
         self.has_direct_links = seed >= DIRECT_FROM and seed % 2 == 1
-        self.loop = VirtualLoop()
-        self.rng = self.chance("cluster")
-        self.is_calm = False
-        self.failure: BaseException | None = None
-        self.events: deque[tuple[float, str, str]] = deque(maxlen=EVENTS_KEPT)
-        self._hash = hashlib.blake2b(digest_size=12)
-        self.checker = Checker(self, WATCHED, DIRECTORIES)
-        self.network = Network(self.chance("network"), self.loop.time, self._at, self.checker.count)
         self.options = replace(
             OPTIONS,
             append_size_max_bytes=self.rng.choice([1, 600, 1 << 14]),
@@ -86,7 +68,6 @@ class Simulation:
         size = self.rng.choice([1, 3, 3, 3, 3, 5])
         self.peers = tuple(peer_of(number) for number in range(1, size + 1))
         self.plots = Plots(self, self.chance("plots"))
-        self.members: dict[PeerId, Member] = {}
         for peer in self.peers:
             self.join(peer, Configuration(self.peers))
         self.chaos = Chaos(self, self.chance("chaos"))
@@ -94,10 +75,6 @@ class Simulation:
         self.clients = [Client(self, f"client{n}", self.chance(f"client{n}")) for n in range(count)]
 
     # --- parts -----------------------------------------------------------------------------------------------------
-
-    def chance(self, name: str) -> random.Random:
-        """Return a separate source of random numbers for each part, so that one part does not disturb the others."""
-        return random.Random(f"{self.seed}/{name}")
 
     def join(self, peer: Peer, configuration: Configuration) -> Member:
         member = self.members[peer.id] = Member(self, peer, configuration, self.chance(f"member {peer.id}"))
@@ -110,121 +87,17 @@ class Simulation:
     def new_node(self, member: Member) -> SimNode:
         return SimNode(member, member.peer, self.options, lag_max=LAG_MAX, in_flight_max=self.in_flight_max)
 
-    # --- time and events -------------------------------------------------------------------------------------------
-
-    @property
-    def now_s(self) -> float:
-        return self.loop.time()
-
-    def _at(self, due_s: float, function: Callable[..., None], *arguments: Any) -> None:
-        self.loop.call_at(due_s, self.guarded, function, *arguments)
-
-    def after(self, delay_s: float, function: Callable[..., None], *arguments: Any) -> None:
-        self._at(self.now_s + delay_s, function, *arguments)
-
-    def guarded(self, function: Callable[..., None], *arguments: Any) -> None:
-        try:
-            function(*arguments)
-        except BaseException as error:
-            self.fail(error, "simulation")
-
-    def trace(self, who: str, what: str) -> None:
-        now_s = self.now_s
-        self.events.append((now_s, who, what))
-        self._hash.update(f"{now_s!r} {who} {what}\n".encode())
-
-    @property
-    def event_hash(self) -> str:
-        """Equal for equal runs."""
-        return self._hash.hexdigest()
-
-    def fail(self, error: BaseException, who: str) -> None:
-        """Note the first thing that went wrong, and end the run."""
-        if self.failure is None:
-            self.failure = error
-            self.trace(who, f"FAILED: {type(error).__name__}: {error}")
-
-    # --- network ---------------------------------------------------------------------------------------------------
-
-    def send(self, message: Message) -> None:
-        self.trace(message.sender, describe(message))
-        if isinstance(message, VoteReply) and message.granted and not message.is_pre_vote:
-            self.chaos.granted(self.members[message.sender], message.to)
-        direct = self.members[message.sender].direct
-        if direct is not None and direct.takes(message):
-            return
-        target = self.members.get(message.to)
-        if target is not None:
-            if target.is_alive:
-                self.network.send(message.sender, message.to, self.deliver, target, message)
-            elif self.rng.random() < 0.3:
-                self.after(0.001, self._tell_unreachable, message.sender, message.to)
-
-    def deliver(self, target: Member, message: Message) -> None:
-        if target.is_alive and self.plots.admits(message):
-            # Held back while the member is paused: the network keeps it in its buffers.
-            target.later(0.0, target.receive, message)
-
-    def _tell_unreachable(self, member: PeerId, peer: PeerId) -> None:
-        told = self.members[member]
-        if told.is_alive:
-            told.later(0.0, lambda: told.node.inbox.unreachable(peer))
-
-    def connection_lost(self, one: PeerId, other: PeerId, *, comes_back: bool) -> None:
-        """A connection between two members breaks; both notice, sooner or later."""
-        self.network.cut(one, other)
-        for here, there in ((one, other), (other, one)):
-            self.after(0.001, self._tell_unreachable, here, there)
-            if not comes_back:
-                self.after(CLOSED_AFTER_S, self._tell_closed, here, there)
-
-    def _tell_closed(self, member: PeerId, peer: PeerId) -> None:
-        told = self.members[member]
-        if told.is_alive:
-            told.later(0.0, lambda: told.node.inbox.streams_closed(peer))
-
-    def crashed(self, member: Member, *, is_power_cut: bool, restart_s: float | None = None) -> None:
-        """A process ends: the kernel closes the connections of a killed one, those of a machine without power hang.
-
-        restart_s  when it starts again; None: whenever chaos wants it to
-        """
-        self.trace(member.id, "loses power" if is_power_cut else "is killed")
-        self.checker.count("power cut" if is_power_cut else "killed")
-        member.crash(is_power_cut=is_power_cut)
-        for other in self.members:
-            if other != member.id and not is_power_cut and self.rng.random() < 0.9:
-                self.connection_lost(member.id, other, comes_back=False)
+    def plan_restart(self, member: Member, restart_s: float | None) -> None:
         self.chaos.plan_restart(member, restart_s)
 
+    def on_sent(self, message: Message) -> None:
+        if isinstance(message, VoteReply) and message.granted and not message.is_pre_vote:
+            self.chaos.granted(self.members[message.sender], message.to)
+
+    def admits(self, message: Message) -> bool:
+        return self.plots.admits(message)
+
     # --- the run ---------------------------------------------------------------------------------------------------
-
-    def run(self) -> None:
-        """Run to the end.
-
-        Raises:  Violation, with the seed, the command that runs it again, and the last events.
-        """
-        asyncio.set_event_loop(self.loop)
-        logging.disable(logging.CRITICAL)
-        try:
-            self.loop.run_until_complete(self._run())
-            if self.failure is None:
-                self._check_end()
-        except BaseException as error:
-            self.fail(error, "simulation")
-        finally:
-            logging.disable(logging.NOTSET)
-            self._close()
-        if self.failure is not None:
-            raise Violation(self.report()) from self.failure
-
-    def _close(self) -> None:
-        tasks = asyncio.all_tasks(self.loop)
-        for task in tasks:
-            task.cancel()
-        if tasks:
-            self.loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
-        asyncio.set_event_loop(None)
-        self.loop.close()
 
     async def _run(self) -> None:
         clients = [self.loop.create_task(self._guard(client.run())) for client in self.clients]
@@ -257,10 +130,6 @@ class Simulation:
                 self.checker.count(HEALED)
                 return
             check(self.now_s < until_s, f"not healed in {HEALED_WITHIN_S} s: {self._why_not_healed()}")
-
-    def leader(self) -> Member | None:
-        leaders = [m for m in self.members.values() if m.is_alive and m.node.core.role is Role.LEADER]
-        return max(leaders, key=lambda member: member.node.core.term, default=None)
 
     def voters(self) -> list[Member]:
         leader = self.leader()
@@ -298,45 +167,6 @@ class Simulation:
         if len(set(digests.values())) > 1:
             with voters[0].store.read() as left, voters[1].store.read() as right:
                 raise Violation(f"states differ: {digests}; {differences(left, right)}")
-
-    def report(self, count: int = 60) -> str:
-        """Return what a person needs who has to find the reason."""
-        lines = [f"{at:10.6f} {who:8} {what}" for at, who, what in list(self.events)[-count:]]
-        error = self.failure
-        where = "".join(traceback.format_exception(error)[-3:]) if error is not None else ""
-        return "\n".join(
-            [
-                f"seed {self.seed}: {type(error).__name__}: {error}",
-                f"run it again: python -m tests.sim.simulation {self.seed}",
-                *lines,
-                where,
-            ]
-        )
-
-
-def peer_of(number: int) -> Peer:
-    return Peer.at(f"m{number}:1")
-
-
-def describe(message: Message) -> str:
-    """Return a message in a few words."""
-    to = message.to
-    if isinstance(message, AppendRequest):
-        count = len(message.entries)
-        previous = message.previous
-        behind = "-" if previous is None else f"{previous.term}/{previous.index}"
-        return f"-> {to} append term {message.term} +{count} after {behind} commit {message.leader_commit}"
-    if isinstance(message, AppendReply):
-        return (
-            f"-> {to} {message.result.name} term {message.term} match {message.match_index} next {message.next_index}"
-        )
-    if isinstance(message, VoteRequest):
-        kind = "pre-vote" if message.is_pre_vote else "vote"
-        return f"-> {to} {kind} term {message.term} last {message.last.term}/{message.last.index}"
-    if isinstance(message, VoteReply):
-        kind = "pre-vote" if message.is_pre_vote else "vote"
-        return f"-> {to} {kind} {'granted' if message.granted else 'refused'} term {message.term}"
-    return f"-> {to} {type(message).__name__}"
 
 
 def main() -> None:
