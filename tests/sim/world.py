@@ -9,7 +9,8 @@ import random
 import traceback
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from pyalluxio.raft.messages import (
@@ -54,8 +55,7 @@ class World(ABC):
     # --- parts -----------------------------------------------------------------------------------------------------
 
     def chance(self, name: str) -> random.Random:
-        """Return a separate source of random numbers for each part, so that one part does not disturb the others."""
-        return random.Random(f"{self.seed}/{name}")
+        return chance(self.seed, name)
 
     @abstractmethod
     def new_master(self, member: Member) -> Any:
@@ -98,10 +98,17 @@ class World(ABC):
         except BaseException as error:
             self.fail(error, "simulation")
 
-    def trace(self, who: str, what: str) -> None:
-        now_s = self.now_s
-        self.events.append((now_s, who, what))
-        self._hash.update(f"{now_s!r} {who} {what}\n".encode())
+    def trace(self, who: str, what: str, detail: str = "") -> None:
+        """Note an event. Its `detail` is only for the report, and may differ between equal runs."""
+        self.events.append((self.now_s, who, f"{what}: {detail}" if detail else what))
+        self.record(who, what)
+
+    def record(self, who: str, what: str) -> None:
+        """Add an event to the hash, but not to the report."""
+        self._hash.update(f"{self.now_s!r} {who} {what}\n".encode())
+
+    def trace_message(self, message: Message) -> None:
+        self.trace(message.sender, describe(message))
 
     @property
     def event_hash(self) -> str:
@@ -117,7 +124,7 @@ class World(ABC):
     # --- network ---------------------------------------------------------------------------------------------------
 
     def send(self, message: Message) -> None:
-        self.trace(message.sender, describe(message))
+        self.trace_message(message)
         self.on_sent(message)
         direct = self.members[message.sender].direct
         if direct is not None and direct.takes(message):
@@ -181,18 +188,25 @@ class World(ABC):
         Raises:  Violation, with the seed, the command that runs it again, and the last events.
         """
         asyncio.set_event_loop(self.loop)
-        logging.disable(logging.CRITICAL)
-        try:
-            self.loop.run_until_complete(self._run())
-            if self.failure is None:
-                self._check_end()
-        except BaseException as error:
-            self.fail(error, "simulation")
-        finally:
-            logging.disable(logging.NOTSET)
-            self._close()
+        with self._logging():
+            try:
+                self.loop.run_until_complete(self._run())
+                if self.failure is None:
+                    self._check_end()
+            except BaseException as error:
+                self.fail(error, "simulation")
+            finally:
+                self._close()
         if self.failure is not None:
             raise Violation(self.report()) from self.failure
+
+    @contextmanager
+    def _logging(self) -> Iterator[None]:
+        logging.disable(logging.CRITICAL)
+        try:
+            yield
+        finally:
+            logging.disable(logging.NOTSET)
 
     def _close(self) -> None:
         tasks = asyncio.all_tasks(self.loop)
@@ -216,6 +230,11 @@ class World(ABC):
                 where,
             ]
         )
+
+
+def chance(seed: int, name: str) -> random.Random:
+    """Return a separate source of random numbers for each part, so that one part does not disturb the others."""
+    return random.Random(f"{seed}/{name}")
 
 
 def peer_of(number: int) -> Peer:

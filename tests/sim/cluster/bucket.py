@@ -1,0 +1,237 @@
+"""The bucket, behind the interface of object stores. The real `ObjectUfs` makes directories and renames of it.
+
+A request takes effect at one instant, and its caller does not know which: once it is sent, it also takes effect if the
+caller is cancelled or killed, and its reply may be lost. An upload in parts stays open until it is completed or
+aborted. Both mounts use this bucket, with different prefixes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import zlib
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+from pyalluxio.errors import AlluxioError, AlreadyExists, UfsError, UfsFileDoesNotExist
+from pyalluxio.ufs.interface import Ufs, UfsReader, UfsWriter
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_unchanged
+from tests.sim.cluster.process import Process, current
+from tests.sim.cluster.system import EPOCH_S, UPTIME_S
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.cluster import Cluster
+
+SCHEME = "sim"
+LATENCY_S = 0.004
+PIECE_BYTES = 100_000
+PART_BYTES = 200_000
+
+_T = TypeVar("_T")
+
+
+class Object(NamedTuple):
+    stored: Stored
+    data: bytes
+
+
+class Bucket:
+    """The objects, and the condition of the service."""
+
+    def __init__(self, cluster: Cluster, rng: random.Random) -> None:
+        self._cluster = cluster
+        self._rng = rng
+        self.objects: dict[str, Object] = {}
+        self.is_away = False
+        self.delay_s = 0.0
+        # Uploads and downloads that were begun and not ended.
+        self.transfers: dict[object, tuple[Process, str]] = {}
+
+    def open(self, uri: str, options: Mapping[str, str], conf: object) -> Ufs:
+        return ObjectUfs(uri, SimObjects(self))
+
+    def content(self, key: str) -> bytes | None:
+        found = self.objects.get(key)
+        return None if found is None else found.data
+
+    def store(self, key: str, data: bytes, *, only_new: bool = False) -> str:
+        if only_new and key in self.objects:
+            raise AlreadyExists(f"{key} exists in the under storage, or changed meanwhile.")
+        content_hash = f"{zlib.crc32(data):08x}{len(data):x}"
+        now_ms = int((EPOCH_S + UPTIME_S + self._cluster.now_s) * 1000)
+        self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
+        self._changed(key, f"stores {key}, {len(data)} bytes")
+        return content_hash
+
+    def remove(self, key: str) -> None:
+        if self.objects.pop(key, None) is not None:
+            self._changed(key, f"deletes {key}")
+
+    def _changed(self, key: str, what: str) -> None:
+        self._cluster.trace("bucket", what)
+        self._cluster.object_changed(key)
+
+    async def request(self, effect: Callable[[], _T]) -> _T:
+        """Send a request; return the result of its effect."""
+        cluster, rng = self._cluster, self._rng
+        if self.delay_s:
+            cluster.count("fault: request to a slow bucket")
+            await asyncio.sleep(self.delay_s * rng.random())
+        if self.is_away:
+            cluster.count("fault: request to a bucket that is away")
+            await asyncio.sleep(rng.random() * rng.choice([0.01, 1.0]))
+            raise UfsError("The simulated bucket cannot be reached.")
+        outcome: list[Any] = []
+
+        def arrive() -> None:
+            try:
+                outcome.append(effect())
+            except AlluxioError as error:
+                outcome.append(error)
+
+        arrives_s = LATENCY_S * rng.random()
+        cluster.after(arrives_s, arrive)
+        await asyncio.sleep(arrives_s + 1e-6 + (LATENCY_S + self.delay_s) * rng.random())
+        if self.is_away:
+            cluster.count("fault: reply of the bucket lost")
+            raise UfsError("The simulated bucket does not answer in time.")
+        if isinstance(outcome[0], AlluxioError):
+            raise outcome.pop()
+        return outcome[0]
+
+
+class SimObjects(Objects):
+    """One process's client of the bucket."""
+
+    type_name = "s3"
+
+    def __init__(self, bucket: Bucket) -> None:
+        self._bucket = bucket
+
+    def marker(self, directory: str) -> str:
+        return f"{directory}/"
+
+    def _stored(self, key: str) -> Stored | None:
+        found = self._bucket.objects.get(key)
+        return None if found is None else found.stored
+
+    async def head(self, key: str) -> Stored | None:
+        return await self._bucket.request(lambda: self._stored(key))
+
+    def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        return self._pages(prefix, delimited, page_max, "")
+
+    def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
+        return self._pages(prefix, delimited, 1000, after)
+
+    async def _pages(self, prefix: str, delimited: bool, page_max: int, after: str) -> AsyncIterator[Page]:
+        def listing() -> list[tuple[str, Stored | None]]:
+            found: dict[str, Stored | None] = {}  # None: a common prefix
+            for key in sorted(key for key in self._bucket.objects if key.startswith(prefix)):
+                end = key.find("/", len(prefix)) + 1 if delimited else 0
+                found[key[:end] or key] = None if end else self._stored(key)
+            return [entry for entry in found.items() if entry[0] > after]
+
+        while True:
+            rest = await self._bucket.request(listing)
+            page = rest[:page_max]
+            yield Page([stored for _, stored in page if stored], [name for name, stored in page if not stored])
+            if len(rest) <= page_max:
+                return
+            after = page[-1][0]
+
+    async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
+        found = await self._bucket.request(lambda: self._bucket.objects.get(key))
+        return None if found is None else _Download(self._bucket, found, offset, length)
+
+    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
+        return await self._bucket.request(lambda: self._bucket.store(key, data, only_new=only_new))
+
+    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+        return _Upload(self._bucket, key)
+
+    async def copy(self, source: Stored, target: str) -> None:
+        def copy() -> None:
+            found = self._bucket.objects.get(source.key)
+            if found is None:
+                raise UfsFileDoesNotExist(f"Under storage path {source.key} does not exist.")
+            self._bucket.store(target, found.data)
+
+        await self._bucket.request(copy)
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        await self._bucket.request(lambda: [self._bucket.remove(key) for key in keys])
+
+    async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
+        """Delete on a condition, as Amazon S3 does."""
+
+        def delete() -> list[Stored]:
+            for known in objects:
+                if (found := self._stored(known.key)) is not None and is_unchanged(known, found):
+                    self._bucket.remove(known.key)
+            return [found for known in objects if (found := self._stored(known.key)) is not None]
+
+        return await self._bucket.request(delete)
+
+    async def permissions(self) -> Permissions:
+        return Permissions("alluxio", "alluxio", 0o777)
+
+    async def close(self) -> None:
+        pass
+
+
+class _Download(UfsReader):
+    """The body of one GET: it belongs to one version, arrives in pieces, and may break off."""
+
+    def __init__(self, bucket: Bucket, found: Object, offset: int, length: int | None) -> None:
+        self.file_bytes = len(found.data)
+        self.content_hash = found.stored.content_hash
+        self._bucket = bucket
+        self._rest = found.data[offset : None if length is None else offset + length]
+        bucket.transfers[self] = current(), f"the download of {found.stored.key}"
+
+    async def read(self, length: int) -> bytes:
+        pieces = []
+        while length > 0 and (piece := await self.read_some(length)):
+            pieces.append(piece)
+            length -= len(piece)
+        return b"".join(pieces)
+
+    async def read_some(self, length_max: int) -> bytes:
+        if self._rest:
+            await self._bucket.request(tuple)
+        count = min(length_max, PIECE_BYTES)
+        piece, self._rest = self._rest[:count], self._rest[count:]
+        return piece
+
+    async def close(self) -> None:
+        self._bucket.transfers.pop(self, None)
+
+
+class _Upload(UfsWriter):
+    """An object that is sent in parts, and appears when it is closed."""
+
+    def __init__(self, bucket: Bucket, key: str) -> None:
+        self._bucket = bucket
+        self._key = key
+        self._data = bytearray()
+        bucket.transfers[self] = current(), f"the upload of {key}"
+
+    async def write(self, data: bytes | memoryview) -> None:
+        parts = len(self._data) // PART_BYTES
+        self._data += data
+        if len(self._data) // PART_BYTES > parts:
+            await self._bucket.request(tuple)
+
+    async def close(self, *, only_new: bool = False) -> str | None:
+        # Like the real writers, it aborts the upload if that cannot be completed.
+        try:
+            return await self._bucket.request(
+                lambda: self._bucket.store(self._key, bytes(self._data), only_new=only_new)
+            )
+        finally:
+            await self.abort()
+
+    async def abort(self) -> None:
+        self._bucket.transfers.pop(self, None)

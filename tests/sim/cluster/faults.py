@@ -1,0 +1,239 @@
+"""The faults of one run. Each run has only some kinds, so that rare ones are not drowned by the others.
+
+Most faults strike at a random time. An ambush waits for a certain message instead, and then loses it, or kills its
+sender or receiver: the gaps between the steps of a protocol are too short to be hit often by chance.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from pyalluxio.journal.entries import TO_BE_PERSISTED
+from tests.sim.cluster.disks import SIZE_BYTES
+from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
+from tests.sim.cluster.process import Process
+from tests.sim.cluster.workload import SHARED, key_of
+from tests.sim.world import chance
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.cluster import Cluster
+    from tests.sim.cluster.rpc import SimCall
+    from tests.sim.cluster.servers import Worker
+
+KINDS = (
+    "lose_messages",
+    "delay_messages",
+    "partition",
+    "ambush_message",
+    "ambush_process",
+    "kill_some_client",
+    "kill_some_worker",
+    "kill_some_master",
+    "replace_disk",
+    "fill_disk",
+    "exhaust_descriptors",
+    "slow_bucket",
+    "remove_bucket",
+    "change_bucket",
+)
+# Calls that servers make all the time; an ambush would catch nothing else.
+PERIODIC = ("BlockHeartbeat", "GetPinnedFileIds", "FileSystemHeartbeat", "getServiceVersion")
+
+
+def kinds_of(seed: int) -> list[str]:
+    """Return the kinds of faults that the run of a seed has, without running it."""
+    return _choose_kinds(chance(seed, "faults"))
+
+
+def _choose_kinds(rng: random.Random) -> list[str]:
+    return rng.sample(KINDS, rng.choice([2, 4, 4, 7, len(KINDS)]))
+
+
+class Faults:
+    """Strikes until the cluster is calm."""
+
+    def __init__(self, cluster: Cluster, rng: random.Random) -> None:
+        self._cluster = cluster
+        self._rng = rng
+        self.kinds = _choose_kinds(rng)
+        self.may_have_lost_a_worker = False  # one was silent for so long that masters may give it up
+        self._ambushes: list[tuple[int, Callable[[str, SimCall], None]]] = []  # with the messages that may pass first
+        self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
+        cluster.rpc.on_send = self._on_send
+
+    async def run(self) -> None:
+        cluster, rng = self._cluster, self._rng
+        pause_s = rng.choice([0.6, 1.2, 2.5])
+        while True:
+            await asyncio.sleep(pause_s * rng.random())
+            if cluster.is_calm:
+                return
+            getattr(self, rng.choice(self.kinds))()
+
+    def heal(self) -> None:
+        """End the faults that would last; the others end by their timers."""
+        self._ambushes.clear()
+        self._cluster.network.weather.clear()
+
+    def _for_a_while(self, what: str, owner: object, name: str, value: object, usual: object) -> None:
+        seconds = self._duration_s()
+        self._cluster.trace("fault", f"{what} for {seconds:.2f} s")
+        setattr(owner, name, value)
+        self._cluster.after(seconds, setattr, owner, name, usual)
+
+    def _duration_s(self) -> float:
+        return self._rng.random() * self._rng.choice([0.3, 1.5, 4.0])
+
+    def _living(self) -> list[Process]:
+        return [process for process in self._cluster.processes if process.is_alive and process.name != "admin"]
+
+    def _worker(self) -> Worker:
+        return self._rng.choice(list(self._cluster.workers.values()))
+
+    # --- the network -------------------------------------------------------------------------------------------------
+
+    def lose_messages(self) -> None:
+        share = self._rng.choice([0.01, 0.05])
+        self._for_a_while(f"{share:.0%} of messages are lost", self._cluster.network.weather, "loss", share, 0.0)
+
+    def delay_messages(self) -> None:
+        share = self._rng.choice([0.02, 0.1])
+        self._for_a_while(f"{share:.0%} of messages are late", self._cluster.network.weather, "very_late", share, 0.0)
+
+    def partition(self) -> None:
+        """Cut one process off from some others, perhaps in one direction only."""
+        cluster, rng, seconds = self._cluster, self._rng, self._duration_s()
+        one, *others = rng.sample([process.name for process in self._living()], min(len(self._living()), 4))
+        ways = [(one, other) for other in others] + [(other, one) for other in others]
+        ways = ways if rng.random() < 0.6 else rng.sample(ways, len(others))
+        cluster.trace("fault", f"partition {ways} for {seconds:.2f} s")
+        for way in ways:
+            cluster.network.weather.blocked[way] = True
+            cluster.after(seconds, cluster.network.weather.blocked.pop, way, None)
+
+    def ambush_message(self) -> None:
+        def lose(kind: str, call: SimCall) -> None:
+            call.loses_next = True
+
+        self._ambushes += [(self._rng.randrange(60), lose) for _ in range(3)]
+
+    def ambush_process(self) -> None:
+        def kill(kind: str, call: SimCall) -> None:
+            assert call.connection is not None
+            victim = self._rng.choice([call.connection.client, call.connection.server.process])
+            self._cluster.after(self._rng.choice([0.0, 0.004]) * self._rng.random(), self.kill, victim)
+
+        self._ambushes.append((self._rng.randrange(30), kill))
+
+    def _on_send(self, kind: str, call: SimCall) -> None:
+        if self._ambushes and call.name not in PERIODIC:
+            passing, strike = self._ambushes.pop()
+            if passing:
+                self._ambushes.append((passing - 1, strike))
+            else:
+                strike(kind, call)
+
+    # --- processes ---------------------------------------------------------------------------------------------------
+
+    def kill(self, process: Process) -> None:
+        cluster = self._cluster
+        if not process.is_alive or cluster.is_calm:
+            return
+        if process.name in cluster.workers:
+            self.kill_worker(cluster.workers[process.name])
+        elif process.name in cluster.members:
+            cluster.count("fault: master killed")
+            cluster.crashed(cluster.members[process.name], is_power_cut=self._rng.random() < 0.3)
+        else:
+            cluster.count("fault: client killed")
+            cluster.trace(process.name, "is killed")
+            process.kill()
+            cluster.add_client()
+
+    def kill_some_client(self) -> None:
+        self.kill(self._rng.choice([each.process for each in self._cluster.clients if each.process.is_alive]))
+
+    def kill_some_worker(self) -> None:
+        self.kill(self._worker().process)
+
+    def kill_some_master(self) -> None:
+        cluster = self._cluster
+        member = cluster.leader() if self._rng.random() < 0.7 else None
+        self.kill((member or self._rng.choice(list(cluster.members.values()))).process)
+
+    def kill_worker(self, worker: Worker) -> None:
+        if worker.process.is_alive:
+            self._cluster.count("fault: worker killed")
+            self._cluster.trace(worker.name, "is killed")
+            worker.kill()
+            self._cluster.after(self._duration_s(), worker.start)
+
+    def exhaust_descriptors(self) -> None:
+        process = self._worker().process if self._rng.random() < 0.6 else self._rng.choice(self._living())
+        self._for_a_while(f"{process.name} has no descriptors", process, "has_free_descriptors", False, True)
+
+    # --- disks -------------------------------------------------------------------------------------------------------
+
+    def replace_disk(self) -> None:
+        """A worker returns with an empty disk, as after a restart of a host whose cache is in memory."""
+        cluster, worker = self._cluster, self._worker()
+        self.kill_worker(worker)
+        cluster.count("fault: disk emptied")
+        cluster.trace(worker.name, "loses its blocks")
+        cluster.data_checker.destroyed |= worker.disk.block_ids()
+        worker.disk.wipe()
+        cluster.data_changed()
+
+    def fill_disk(self) -> None:
+        """Another program takes the space of a worker's disk, or a master's disk is full."""
+        if self._rng.random() < 0.2:
+            member = self._rng.choice(list(self._cluster.members.values()))
+            self._for_a_while(f"the disk of {member.id} is full", member.disk, "is_full", True, False)
+            return
+        worker = self._worker()
+        room_bytes = worker.disk.used_bytes() + self._rng.choice([0, 0, 50_000, 400_000])
+        self._for_a_while(f"the disk of {worker.name} is full", worker.disk, "room_bytes", room_bytes, SIZE_BYTES)
+
+    # --- the bucket --------------------------------------------------------------------------------------------------
+
+    def slow_bucket(self) -> None:
+        self._for_a_while("the bucket is slow", self._cluster.bucket, "delay_s", self._rng.choice([0.1, 1.0]), 0.0)
+
+    def remove_bucket(self) -> None:
+        self._for_a_while("the bucket is away", self._cluster.bucket, "is_away", True, False)
+
+    def change_bucket(self) -> None:
+        """Another program stores, replaces or deletes an object; a new version often has the length of the old one."""
+        cluster, rng = self._cluster, self._rng
+        path = rng.choice(SHARED)
+        key = key_of(path)
+        old = cluster.bucket.content(key)
+        cluster.trace("fault", f"another program changes {key}")
+        if old is not None and rng.random() < 0.25:
+            cluster.count("fault: object deleted by another program")
+            self._delete_object(path)
+            return
+        cluster.count(f"fault: object {'added' if old is None else 'replaced'} by another program")
+        data = cluster.new_version(len(old) if old and rng.random() < 0.6 else rng.randint(8, 700_000))
+        cluster.bucket.store(key, data)
+        # The cluster may come across this object as long as it is in the bucket.
+        self._foreign[key] = cluster.history.begin(path, "foreign", Content(data, True), outcome=Outcome.UNANNOUNCED)
+
+    def resolve_conflicts(self) -> None:
+        """Remove the other program's objects that keep files from being persisted, as the leader's warning asks."""
+        for change in list(self._foreign.values()):
+            inode = self._cluster.data_checker.inode(change.path)
+            if inode is not None and inode.persistence_state == TO_BE_PERSISTED:
+                self._delete_object(change.path)
+
+    def _delete_object(self, path: str) -> None:
+        history = self._cluster.history
+        history.end(history.begin(path, "foreign", ABSENT), Outcome.UNANNOUNCED)
+        self._cluster.bucket.remove(key_of(path))
+
+    def object_changed(self, key: str) -> None:
+        if (change := self._foreign.pop(key, None)) is not None:
+            self._cluster.history.end(change, Outcome.UNANNOUNCED)

@@ -1,0 +1,159 @@
+"""What a cluster must have finished or released once it has been left alone. Each function yields what is left."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pyalluxio import path as paths
+from pyalluxio.ids import file_id_of_block
+from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
+from pyalluxio.master.state import features
+from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLISHING
+from pyalluxio.ufs.reserved_paths import overflow_path
+from tests.sim.cluster.process import Process
+from tests.sim.cluster.workload import PATHS, key_of
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.cluster import Cluster
+    from tests.sim.cluster.servers import Worker
+
+# Between two servers: for calls, for reports, and for blocks.
+CONNECTIONS_MAX = 4
+# A leak that the product has, and that `test_cluster.py` shows by a script. Runs report it, and do not fail. Clusters
+# that share a bucket give their overflowed blocks the same names, so a new leader only claims those that have a file.
+ORPHANED_BLOCK = "an overflowed block stays in the bucket if its file is deleted while the leader changes"
+
+
+def unavailable(cluster: Cluster) -> Iterator[str]:
+    master = cluster.serving_master()
+    if master is None:
+        yield "no master serves"
+        return
+    with master.committed_state() as state:
+        if features.level_of(state) < features.HIGHEST:
+            yield "the feature level has not risen"
+    yield from (f"{worker.name} does not serve" for worker in cluster.workers.values() if not worker.is_ready)
+
+
+def unfinished_work(cluster: Cluster) -> Iterator[str]:
+    """Yield the changes that the cluster has yet to make by itself."""
+    yield from unavailable(cluster)
+    checker, master = cluster.data_checker, cluster.serving_master()
+    if master is None:
+        return
+    with master.committed_state() as state:
+        yield from (f"the intent {key} is not carried out" for key, _ in state.scan(INTENTS))
+        yield from (f"file {file_id} is being published" for file_id, _ in state.scan(PUBLISHING))
+    for path, inode in checker.inodes.items():
+        if paths.is_temporary(path):
+            if inode.persistence_state != LOST:  # a lost version is kept for a week
+                yield f"the temporary file {path} is left"
+        elif inode.completed and inode.persistence_state == TO_BE_PERSISTED and not checker.missing_blocks(inode):
+            yield f"{path} is not persisted"
+        elif checker.hidden_by_lost_file(path) is not None:
+            yield f"the lost file {path} hides its stored version"
+    for worker in cluster.workers.values():
+        block_ids = sorted(worker.disk.block_ids())
+        yield from (
+            f"the leader does not know that {worker.name} has block {block_id}"
+            for block_id in block_ids
+            if all(place.workerAddress.host != worker.name for place in master.block_master.locations(block_id))
+        )
+
+
+def leaks(cluster: Cluster) -> Iterator[str]:
+    """Yield what is held although no client is connected, and every file is complete."""
+    yield from unfinished_work(cluster)
+    yield from _of_master(cluster)
+    yield from _of_bucket(cluster)
+    for worker in cluster.workers.values():
+        yield from _of_worker(cluster, worker)
+    for process in cluster.processes:
+        if process.is_alive:
+            yield from _of_process(cluster, process)
+
+
+def _of_master(cluster: Cluster) -> Iterator[str]:
+    master = cluster.serving_master()
+    if master is None:
+        return
+    files = master.file_system
+    yield from (f"the leader holds a lock on {lock.paths}" for lock in files.locks.all())
+    yield from (f"file {id_} is still reserved" for id_ in files.reserved._by_id if files.reserved.protects(id_))
+    used = {block_id for inode in cluster.data_checker.inodes.values() for block_id in inode.block_ids}
+    with master.committed_state() as state:
+        yield from (f"block {id_} is recorded without a file" for id_, _ in state.scan(BLOCKS) if id_ not in used)
+
+
+def _of_bucket(cluster: Cluster) -> Iterator[str]:
+    bucket = cluster.bucket
+    yield from (
+        f"{process.name} has not ended {what}" for process, what in bucket.transfers.values() if process.is_alive
+    )
+    lost_blocks = {
+        str(block_id)
+        for inode in cluster.data_checker.inodes.values()
+        if inode.persistence_state == LOST
+        for block_id in inode.block_ids
+    }
+    keys = set(map(key_of, PATHS))
+    for key in bucket.objects:
+        if key not in keys and not key.endswith("/") and key.rpartition("/")[2] not in lost_blocks:
+            if _is_orphaned_block(cluster, key):
+                cluster.known_faults.add(ORPHANED_BLOCK)
+            else:
+                yield f"the temporary object {key} is left"
+
+
+def _is_orphaned_block(cluster: Cluster, key: str) -> bool:
+    """Return whether an object is an overflowed block from an earlier leadership, whose file is deleted."""
+    master, name = cluster.serving_master(), key.rpartition("/")[2]
+    if master is None or not name.isdigit() or key != overflow_path(key.partition("/")[0], int(name)):
+        return False
+    has_file = any(int(name) in inode.block_ids for inode in cluster.data_checker.inodes.values())
+    return not has_file and int(name) not in master.overflowed and cluster.terms_of_objects[key] != cluster.term()
+
+
+def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:
+    if worker.blocks is None:
+        return
+    name, store = worker.name, worker.blocks.store
+    store.validate()
+    inodes = {inode.id: inode for inode in cluster.data_checker.inodes.values()}
+    for location in store.locations:
+        yield from (f"{name} keeps a reservation for block {each.block_id}" for each in store.temporaries_in(location))
+    yield from (f"{name} keeps the temporary file {file}" for file in worker.disk.temporary_files())
+    if differing := worker.disk.block_ids() ^ {block.block_id for block in store.blocks()}:
+        yield f"the store and the disk of {name} differ in the blocks {sorted(differing)}"
+    for block in store.blocks():
+        inode = inodes.get(file_id_of_block(block.block_id))
+        if block.readers:
+            yield f"{name} keeps block {block.block_id} locked"
+        if inode is None or block.block_id not in inode.block_ids:
+            yield f"{name} keeps block {block.block_id}, which belongs to no file"
+        elif inode.persistence_state == PERSISTED and inode.id in store.master_pins:
+            yield f"{name} keeps block {block.block_id} pinned, although it is persisted"
+
+
+def _of_process(cluster: Cluster, process: Process) -> Iterator[str]:
+    is_server = process.name in cluster.workers or process.name in cluster.members
+    # A worker keeps its directory open, to lock it.
+    files = [path.rpartition("/")[2] for _, path in process.files.values() if not path.endswith("/alluxioworker")]
+    yield from (f"{process.name} keeps a descriptor of {file}" for file in files)
+    peers = Counter(each.server.process.name for each in process.connections if each.client is process)
+    for peer, count in peers.items():
+        if count > (CONNECTIONS_MAX if is_server else 0):
+            yield f"{process.name} keeps {count} connections to {peer}"
+    for name, count in (tasks_of(process) - (cluster.idle_tasks if is_server else Counter())).items():
+        yield f"{process.name} has {count} more tasks than when it was idle: {name}"
+
+
+def tasks_of(process: Process) -> Counter[str]:
+    """Return the tasks of a process by their coroutines, apart from logins, which last as long as their connections."""
+    names = (
+        task.get_name() if task.get_name().startswith("call ") else getattr(task.get_coro(), "__qualname__", "")
+        for task in process.tasks
+    )
+    return Counter(name for name in names if name not in ("call authenticate", "Event.wait", ""))

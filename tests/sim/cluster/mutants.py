@@ -1,0 +1,286 @@
+"""Bugs by name, put into the real client, worker and master for the length of a run. The simulation must find each.
+
+python -m tests.sim.cluster.mutants            every bug, each until it is found
+python -m tests.sim.cluster.mutants NAME       one of them, and how it shows
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from pyalluxio.client.copy import moving
+from pyalluxio.client.read import file_sources
+from pyalluxio.client.read.failover import BlockRead
+from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
+from pyalluxio.client.write.file_writer import AsyncFileWriter
+from pyalluxio.client.write.streamed import _Replica
+from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.master.ops import lost_files, older_version, rename
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.worker.disk import local_blocks
+from pyalluxio.worker.disk.blocks import BlockFiles
+from pyalluxio.worker.disk.local_blocks import BlockReader, LocalBlocks
+from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
+from pyalluxio.worker.store import BlockStore
+from pyalluxio.worker.ufs import known_files
+from tests.sim.checker import Violation
+from tests.sim.cluster.cluster import Cluster
+from tests.sim.cluster.faults import kinds_of
+from tests.sim.cluster.system import Change, changed
+
+RUNS_MAX = 100
+WRONG_READ = "has read|is persisted and has"
+ONLY_COPY = "the only copy of its blocks"
+BROKEN_PROMISE = "must have one of"
+
+
+class Mutant(NamedTuple):
+    """A bug.
+
+    changes   returns the attributes of the product that are replaced
+    symptom   a pattern for the violation; a run that fails in another way has not found this bug
+    faults    it cannot show without one of these, so seeds without them are skipped
+    """
+
+    changes: Callable[[], list[Change]]
+    symptom: str
+    faults: tuple[str, ...]
+
+
+MUTANTS: dict[str, Mutant] = {}
+
+
+def mutant(symptom: str, *faults: str) -> Callable[[Callable[[], list[Change]]], None]:
+    """Add a bug under the name of its function."""
+    return lambda changes: MUTANTS.update({changes.__name__: Mutant(changes, symptom, faults)})
+
+
+# --- bugs that releases had ------------------------------------------------------------------------------------------
+
+
+@mutant(ONLY_COPY, "exhaust_descriptors")
+def every_error_counts_as_damage() -> list[Change]:
+    """A worker that has no descriptor for a block file deletes it as damaged."""
+    real = BlockFiles.open_block
+
+    def open_block(self: BlockFiles, *arguments: Any) -> int | None:
+        try:
+            return real(self, *arguments)
+        except Unavailable:
+            return None
+
+    return [(BlockFiles, "open_block", open_block)]
+
+
+@mutant("have both replaced")
+def checked_and_then_replaced() -> list[Change]:
+    """A conditional write compares the file when it begins, but not when it replaces it, so appends are lost."""
+    real = rename._check
+    return [(rename, "_check", lambda context, request: real(context, replace(request, if_file_id=None)))]
+
+
+@mutant("its last good version|hides its stored version", "replace_disk")
+def lost_file_hides_stored_version() -> list[Change]:
+    """A LOST file stays in the place of the version that it overwrote, and deleting it deletes that version."""
+    return [(lost_files, "_has_older_version", lambda inode: False)]
+
+
+# --- workers ---------------------------------------------------------------------------------------------------------
+
+
+@mutant(ONLY_COPY)
+def pinned_blocks_evicted() -> list[Change]:
+    """Eviction ignores all pins."""
+    return [(BlockStore, "is_pinned", lambda self, block_id: False)]
+
+
+@mutant(ONLY_COPY)
+def pin_released_when_complete() -> list[Change]:
+    """A writer's pin ends when its file is complete, instead of when it is persisted."""
+    real = WritersPins._judged
+
+    async def judged(self: WritersPins, file_ids: Any) -> Judgement:
+        judgement = await real(self, file_ids)
+        return judgement._replace(evictable={*file_ids} - {*judgement.unfinished})
+
+    return [(WritersPins, "_judged", judged)]
+
+
+@mutant(ONLY_COPY, "kill_some_worker")
+def pins_forgotten_at_restart() -> list[Change]:
+    """A writer's pin is only kept in memory."""
+    real = BlockFiles.create_temporary
+    return [(BlockFiles, "create_temporary", lambda self, *arguments: real(self, *arguments[:3]))]
+
+
+@mutant(f"{WRONG_READ}|{BROKEN_PROMISE}|cannot be read", "fill_disk")
+def short_write_ignored() -> list[Change]:
+    """A disk that fills up takes only a part of a chunk, and the worker continues behind the whole chunk."""
+    return [(local_blocks, "write_all", lambda *arguments: local_blocks.os.pwrite(*arguments))]
+
+
+@mutant(WRONG_READ, "change_bucket")
+def object_version_not_compared() -> list[Change]:
+    """A worker fetches blocks from whichever object has the file's key."""
+    return [(known_files, "_difference", lambda *_: None)]
+
+
+@mutant("keeps a reservation|keeps the temporary file")
+def unfinished_block_kept() -> list[Change]:
+    """A stream that breaks off leaves its block and its reservation."""
+    return [(LocalBlocks, "end_session", lambda self, session_id: None)]
+
+
+@mutant("keeps a descriptor")
+def block_file_left_open() -> list[Change]:
+    """A reader unlocks its block, but does not close the file."""
+
+    def close(self: BlockReader) -> None:
+        if self._is_locked:
+            self._is_locked = False
+            self._blocks.unlock(self._block)
+
+    return [(BlockReader, "close", close)]
+
+
+# --- masters and the bucket ------------------------------------------------------------------------------------------
+
+
+@mutant("was deleted before a newer version was stored")
+def older_version_deleted_early() -> list[Change]:
+    """A stored file is deleted as soon as a version that is only cached replaces it."""
+    return [(older_version, "kept_for", lambda replaced, new: "")]
+
+
+@mutant(f"{BROKEN_PROMISE}|{WRONG_READ}|{ONLY_COPY}", "remove_bucket")
+def failed_upload_acknowledged() -> list[Change]:
+    """An upload counts as stored although its last request has failed."""
+    real = ObjectUfs.create
+
+    async def create(self: ObjectUfs, *arguments: Any, **options: Any) -> Any:
+        writer = await real(self, *arguments, **options)
+        close = writer.close
+
+        async def close_quietly(**options: Any) -> str | None:
+            try:
+                return await close(**options)
+            except Unavailable:
+                return None
+
+        writer.close = close_quietly  # type: ignore[method-assign]
+        return writer
+
+    return [(ObjectUfs, "create", create)]
+
+
+@mutant(f"does not find|{BROKEN_PROMISE}|{WRONG_READ}", "remove_bucket")
+def outage_taken_for_absence() -> list[Change]:
+    """An object counts as missing while the bucket does not answer."""
+    real = ObjectUfs._file
+
+    async def file(self: ObjectUfs, key: str, **options: Any) -> Any:
+        try:
+            return await real(self, key, **options)
+        except AlluxioError:
+            return None
+
+    real_below = ObjectUfs._has_below
+
+    async def has_below(self: ObjectUfs, key: str) -> bool:
+        try:
+            return await real_below(self, key)
+        except AlluxioError:
+            return False
+
+    return [(ObjectUfs, "_file", file), (ObjectUfs, "_has_below", has_below)]
+
+
+# --- clients ---------------------------------------------------------------------------------------------------------
+
+
+@mutant(WRONG_READ)
+def replaced_file_read_on() -> list[Change]:
+    """A reader that asks for the locations again continues in whichever file has the path by then."""
+    return [(file_sources, "has_other_content", lambda opened, now: False)]
+
+
+@mutant(WRONG_READ, "lose_messages", "ambush_message")
+def failover_repeats_bytes() -> list[Change]:
+    """The next source starts at the beginning of the block, and not where the last one failed."""
+    real = BlockRead._recover
+
+    async def recover(self: BlockRead, *arguments: Any, **options: Any) -> None:
+        await real(self, *arguments, **options)
+        self.offset = 0
+
+    return [(BlockRead, "_recover", recover)]
+
+
+@mutant(f"{WRONG_READ}|{BROKEN_PROMISE}")
+def abandoned_file_completed() -> list[Change]:
+    """A writer whose program has failed replaces the file with the part that it has."""
+
+    async def leave(self: AsyncFileWriter, *_: object) -> None:
+        self._on_error.leave_with()
+        await self.close()
+
+    return [(AsyncFileWriter, "__aexit__", leave), (DiscardOnError, "on_close", lambda self: OnClose.COMPLETE)]
+
+
+@mutant(f"{BROKEN_PROMISE}|{ONLY_COPY}", "ambush_message", "ambush_process")
+def failed_commit_ignored() -> list[Change]:
+    """A streamed file is completed although a worker has not committed its block."""
+    real = _Replica.commit
+
+    async def commit(self: _Replica) -> None:
+        with suppress(AlluxioError):
+            await real(self)
+
+    return [(_Replica, "commit", commit)]
+
+
+@mutant(f"is not stored at|{BROKEN_PROMISE}")
+def source_deleted_before_copy_is_stored() -> list[Change]:
+    """A move deletes a stored file while its copy is only cached."""
+    return [(moving, "_write_type", lambda fs, path: "ASYNC_THROUGH"), (moving, "check_deletable", lambda *_: None)]
+
+
+def find(name: str, runs_max: int = RUNS_MAX) -> str | None:
+    """Return the report of the first seed that shows a bug; None if none of `runs_max` does."""
+    bug, seed = MUTANTS[name], 0
+    with changed(*bug.changes()):
+        while runs_max:
+            seed += 1
+            if bug.faults and set(bug.faults).isdisjoint(kinds_of(seed)):
+                continue
+            runs_max -= 1
+            try:
+                Cluster(seed).run()
+            except Violation as violation:
+                if re.search(bug.symptom, str(violation.__cause__)):
+                    return str(violation)
+                print(f"{name}: another symptom, {str(violation).splitlines()[0][:200]}", flush=True)
+    return None
+
+
+def main() -> None:
+    names = sys.argv[1:] or list(MUTANTS)
+    is_missed = False
+    for name in names:
+        began_s = time.process_time()
+        report = find(name)
+        is_missed |= report is None
+        shown = "NOT FOUND" if report is None else report if len(names) == 1 else report.splitlines()[0][:200]
+        print(f"{name} ({time.process_time() - began_s:.0f} s): {shown}", flush=True)
+    sys.exit(1 if is_missed else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,238 @@
+"""Masters and workers as simulated processes.
+
+A worker is the product's own `processes.worker`, without its web pages and further serving processes. A master is the
+product's `Master` with the handlers of its RPC port, on the journal and disk of the quorum's simulation.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any
+from unittest.mock import NonCallableMock
+
+from grpc import aio
+
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import ConfigurationError
+from pyalluxio.ids import Index
+from pyalluxio.master.cluster.level_rise import LevelRise
+from pyalluxio.master.master import Master
+from pyalluxio.master.rpc.meta_service import MasterStatus
+from pyalluxio.master.rpc.node_admission import WorkerAdmission
+from pyalluxio.processes.master.master_services import Parts, handlers
+from pyalluxio.processes.worker import worker as worker_process
+from pyalluxio.processes.worker import worker_port
+from pyalluxio.ufs import registry
+from pyalluxio.wire import channel, groups, grpc_after_fork, tls_trouble
+from pyalluxio.wire.options import authenticator
+from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.worker.disk import blocks as block_files
+from pyalluxio.worker.disk import disk as disk_threads
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from tests.configuration import ImaginedMachine
+from tests.sim.cluster.bucket import SCHEME
+from tests.sim.cluster.disks import SimThreads, WorkerDisk
+from tests.sim.cluster.process import CURRENT, Process, current
+from tests.sim.cluster.system import Change, StandIn
+from tests.sim.disk import Crash
+from tests.sim.member import Member
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.cluster import Cluster
+
+USER = "alluxio"
+MASTER_PORT = 19998
+
+
+class _Machine(ImaginedMachine):
+    """Compares host names without a name service."""
+
+    def same_host(self, one: str, other: str) -> bool:
+        return one == other
+
+
+def configuration(cluster: Cluster, role: str, host: str, properties: dict[str, str]) -> Configuration:
+    """Return the cluster's properties, and those of one process."""
+    empty = Configuration(role=role, machine=_Machine(host_name=host))  # type: ignore[arg-type]
+    return empty.with_overrides(
+        {**cluster.properties, f"alluxio.{role.replace('client', 'user')}.hostname": host} | properties
+    )
+
+
+def rpc_address(peer_id: str) -> str:
+    return f"{peer_id.rpartition('_')[0]}:{MASTER_PORT}"
+
+
+def replacements(cluster: Cluster) -> list[Change]:
+    """Return the changes that connect the product to the simulated network, disks and bucket."""
+    open_blocks = worker_process._open_blocks
+
+    def remembering_blocks(conf: Configuration) -> LocalBlocks:
+        blocks = cluster.workers[current().host].blocks = open_blocks(conf)
+        return blocks
+
+    def announce(**addresses: str) -> None:
+        cluster.workers[current().host].is_ready = True
+
+    return [
+        (channel, "connect_async", cluster.rpc.channel),
+        (aio, "server", cluster.rpc.server),
+        (grpc_after_fork, "keep_in_children", _nothing),
+        (tls_trouble, "may_be_tls", lambda text: False),
+        (groups, "system_groups", lambda user: (user,)),
+        (registry, "_factories", {SCHEME: cluster.bucket.open}),
+        (disk_threads, "_Threads", SimThreads),
+        (block_files, "file_system_type", cluster.disks.file_system_type),
+        (worker_port, "die", lambda error: cluster.fail(error, current().name)),
+        (worker_process, "_open_blocks", remembering_blocks),
+        (worker_process, "bind", lambda *_: _NoPages()),
+        (worker_process, "WebServer", lambda *_: _NoPages()),
+        (worker_process, "worker_app", StandIn(worker_process.worker_app, build=_nothing)),
+        (worker_process, "ready", StandIn(worker_process.ready, announce=announce)),
+        (worker_process, "gc", StandIn(gc, freeze=_nothing)),
+        (worker_process, "blocks_after_logout", StandIn(worker_process.blocks_after_logout, warning=_nothing)),
+        (worker_process, "properties_of", lambda *_: []),  # only for reports, and slow
+        (worker_process, "refuse_foreign", _nothing),
+        (worker_process, "give_back_when_quiet", lambda: asyncio.Event().wait()),
+        (worker_process, "OF_THIS_PROCESS", NonCallableMock()),
+    ]
+
+
+def _nothing(*_: object) -> None:
+    pass
+
+
+class _NoPages:
+    """In the place of a worker's web server and its socket."""
+
+    start = close = _nothing
+
+    def getsockname(self) -> tuple[str, int]:
+        return "", 30000
+
+    async def stop(self) -> None:
+        pass
+
+
+class Worker:
+    """A host with a disk and, while `process` is alive, a worker."""
+
+    def __init__(self, cluster: Cluster, name: str, disk: WorkerDisk, quota_bytes: int) -> None:
+        self.name = name
+        self.disk = disk
+        self.quota_bytes = quota_bytes
+        self.blocks: LocalBlocks | None = None
+        self.is_ready = False
+        self._cluster = cluster
+        tier = "alluxio.worker.tieredstore.level0"
+        properties = {f"{tier}.dirs.path": str(disk.path), f"{tier}.dirs.quota": str(quota_bytes)}
+        self._conf = configuration(cluster, "worker", name, properties)
+        self.process: Process
+
+    def start(self) -> None:
+        self._cluster.trace(self.name, "starts")
+        self.process = Process(self._cluster, self.name, self.name)
+        self.process.spawn(self._serve())
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.blocks, self.is_ready = None, False
+
+    async def _serve(self) -> None:
+        cluster = self._cluster
+        try:
+            await worker_process._serve(self._conf)
+        except Exception as error:
+            if isinstance(error, ConfigurationError) and "Too many open files" in str(error):
+                cluster.after(0.0, cluster.faults.kill_worker, self)  # it cannot start, says why, and is restarted
+            else:
+                cluster.fail(error, self.name)
+
+
+class MasterHost(Member):
+    """A member of the quorum whose steps belong to a simulated process."""
+
+    sim: Cluster
+    master: ServingMaster  # type: ignore[assignment]
+    process: Process
+
+    def start(self) -> None:
+        self.process = Process(self.sim, self.id, self.id.rpartition("_")[0])
+        self.process.call(super().start)
+
+    def crash(self, *, is_power_cut: bool) -> None:
+        super().crash(is_power_cut=is_power_cut)
+        self.process.kill()
+
+    def _arm(self) -> None:
+        # The timer outlives a process, so it must not belong to the one that happens to set it.
+        token = CURRENT.set(None)
+        super()._arm()
+        CURRENT.reset(token)
+
+    def _pump(self) -> None:
+        self.process.call(super()._pump)
+
+
+class _Clock:
+    def __init__(self, member: Member) -> None:
+        self.now_ms: Callable[[], int] = member.now_ms
+        self.monotonic_s: Callable[[], float] = member.monotonic_s
+
+
+class _Journal:
+    """The member's journal node, which is created after its master."""
+
+    def __init__(self, member: Member) -> None:
+        self._member = member
+
+    def __getattr__(self, name: str) -> Any:
+        return lambda *arguments: getattr(self._member.node, name)(*arguments)
+
+
+class ServingMaster:
+    """The master of one process life, with the interface that `Member` expects."""
+
+    def __init__(self, member: MasterHost) -> None:
+        self._member = member
+        cluster = member.sim
+        conf = configuration(cluster, "master", member.process.host, {})
+        user_groups = groups.GroupMapping()
+        journal: Any = _Journal(member)
+        self.real = Master(
+            conf, member.store, journal, user_groups, _Clock(member), USER, self._failed, member.rng, rpc_address
+        )
+        self.pipeline = self.real.pipeline
+        absent: Any = None  # backups, snapshots, metrics and the quorum's administration are not simulated
+        parts = Parts(
+            master=self.real,
+            status=lambda: MasterStatus(rpc_address(member.id), MASTER_PORT, 0, 0, self.real.cluster_id(), (), ()),
+            members=lambda: [rpc_address(peer_id) for peer_id in cluster.members],
+            refusal=lambda: None,
+            journal=absent,
+            checkpoint=absent,
+            backups=absent,
+            numbers=absent,
+            snapshots=absent,
+            workers_allowed=WorkerAdmission([], has_certificates=False),
+        )
+        server = partial(Server, authenticator=authenticator(conf, user_groups), engine=GRPCIO, on_fatal=self._failed)
+        member.spawn(self._start(server("", MASTER_PORT, handlers(parts))))
+
+    async def _start(self, server: Server) -> None:
+        await server.start()
+        master = self.real
+        master.start()
+        level = LevelRise(master, master.pipeline.submit, self._member.node.status, lambda: master.conf, master.clock)
+        master.look_after(level.run(), "rise of the feature level")
+
+    def _failed(self, error: BaseException) -> None:
+        assert not isinstance(error, Crash), "masters are only killed between steps"
+        self._member.sim.fail(error, self._member.id)
+
+    @property
+    def applied_index(self) -> Index:
+        return self.pipeline.applied_index

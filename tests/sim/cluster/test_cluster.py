@@ -1,0 +1,126 @@
+"""Whole clusters under random faults: every read is right, promised data stays, and nothing leaks.
+
+SEED=8172 bin/test tests/sim/cluster/test_cluster.py        one seed again
+SEEDS=500 bin/test tests/sim/cluster/test_cluster.py        that many, all fresh
+
+Otherwise the seeds are fixed, so the same commit always has the same result.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Iterator
+
+import pytest
+
+from tests.scale import IS_FULL
+from tests.sim.checker import Violation
+from tests.sim.cluster import leaks
+from tests.sim.cluster.checker import CHECKS
+from tests.sim.cluster.cluster import SETTLED, Cluster
+from tests.sim.cluster.workload import OPERATIONS, Client
+
+FIXED = 150 if IS_FULL else 24
+EXTRA_MAX = 100
+FAILURES_SHOWN = 3
+# Each has to meet a request or a process, and not only be switched on.
+FAULTS = (
+    "request lost",
+    "reply lost",
+    "chunk lost",
+    "request late",
+    "reply late",
+    "client killed",
+    "worker killed",
+    "master killed",
+    "disk emptied",
+    "write to a full disk",
+    "no descriptor for a file",
+    "no descriptor for a connection",
+    "request to a slow bucket",
+    "request to a bucket that is away",
+    "object added by another program",
+    "object replaced by another program",
+)
+# Runs in which nothing succeeds, no fault strikes or a check is idle would prove nothing.
+EXPECTED = (*CHECKS, *(f"fault: {each}" for each in FAULTS), *(f"done: {each}" for each in OPERATIONS))
+
+
+def seeds(seen: Counter[str]) -> Iterator[int]:
+    """Yield the requested seeds; else the fixed ones, and further ones until `seen` has all that is expected."""
+    if "SEED" in os.environ:
+        yield int(os.environ["SEED"])
+    elif "SEEDS" in os.environ:
+        yield from (random.getrandbits(40) for _ in range(int(os.environ["SEEDS"])))
+    else:
+        for seed in itertools.count(1):
+            missing = [what for what in EXPECTED if not seen[what]]
+            if seed > FIXED and not missing:
+                return
+            assert seed <= FIXED + EXTRA_MAX, f"these never happen: {missing}"
+            yield seed
+
+
+def test_data_is_safe_at_every_step_and_nothing_leaks() -> None:
+    """Data is lost or mixed only in rare orders of events, such as a reply that is lost while a file is replaced."""
+    reports = []
+    seen: Counter[str] = Counter()
+    for seed in seeds(seen):
+        cluster = Cluster(seed)
+        try:
+            cluster.run()
+        except Violation as violation:
+            reports.append(str(violation))
+            if len(reports) >= FAILURES_SHOWN:
+                break
+        else:
+            assert cluster.checker.seen[SETTLED] == 1
+        seen.update(cluster.checker.seen)
+        seen.update(f"known fault: {fault}" for fault in cluster.known_faults)
+    for what, count in sorted(seen.items()):
+        print(f"{count:8} {what}")
+    if reports:
+        pytest.fail("\n\n".join(reports))
+
+
+def test_the_same_seed_gives_the_same_trace() -> None:
+    """A failure must replay in a new process, whatever ran before it and however strings are hashed."""
+    cluster, other = Cluster(3), Cluster(4)
+    other.run()
+    cluster.run()
+    assert cluster.event_hash != other.event_hash
+    replay = subprocess.run(
+        [sys.executable, "-m", Cluster.module, "3"],
+        env={**os.environ, "PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
+        check=True,
+        capture_output=True,
+        text=True,
+    )
+    assert f"{cluster.loop.step_count} steps, {cluster.event_hash}" in replay.stdout
+
+
+class _DeletionBeforeFailover(Cluster):
+    """A stream overflows into the bucket, its file is deleted, and the leader is killed."""
+
+    async def _make_trouble(self) -> None:
+        await self._as_admin(self._write_and_delete)
+        self.faults.kill(self.leader().process)
+
+    async def _write_and_delete(self, admin: Client) -> None:
+        length_bytes = sum(worker.quota_bytes for worker in self.workers.values()) + 2 * self.block_bytes
+        async with await admin.fs.create_file("/a/large", write_type="ASYNC_THROUGH") as file:
+            for _ in range(0, length_bytes, 100_000):
+                await file.write(bytes(100_000))
+        await admin.fs.delete("/a/large")
+
+
+def test_the_known_leak_of_overflowed_blocks_is_still_there() -> None:
+    """Once the product deletes these blocks, the runs must stop excusing them: remove `leaks.ORPHANED_BLOCK`."""
+    cluster = _DeletionBeforeFailover(1)
+    cluster.run()
+    assert cluster.known_faults == {leaks.ORPHANED_BLOCK}
