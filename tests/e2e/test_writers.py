@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import random
 import resource
+import subprocess
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound
-from tests.e2e.cluster import Cluster, running
+from tests.e2e.cluster import Cluster, environment, running
+from tests.e2e.older_program import source_of
 from tests.waiting import wait_until
 
 WRITE_TYPES = ["MUST_CACHE", "ASYNC_THROUGH", "CACHE_THROUGH", "THROUGH"]
@@ -275,3 +280,27 @@ def test_a_write_waits_for_a_worker_that_is_out_of_descriptors(
             resource.prlimit(cluster.worker.pid, resource.RLIMIT_NOFILE, (soft, hard))
         writing.result(60)
         assert fs.read_bytes(path) == data
+
+
+def test_a_released_client_writes_in_all_its_ways(cluster: Cluster, fs: FileSystem, tmp_path: Path) -> None:
+    """Jobs keep their library when the cluster is upgraded, and it still asks for protocols that ours does not."""
+    source = source_of("f4286669", tmp_path)
+    wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
+    done = subprocess.run(
+        [sys.executable, "-P", Path(__file__).with_name("released_writer.py"), json.dumps(cluster.client)],
+        env={**environment({}), "PYTHONPATH": str(source)},
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    library, written = json.loads(done.stdout)
+    assert Path(library).is_relative_to(source)
+    assert {info.path for info in fs.list_status("/released")} == written.keys()
+    for path, (write_type, size) in written.items():
+        content, status = random.Random(size).randbytes(size), fs.get_status(path)
+        assert (fs.read_bytes(path), status.xattr.get("user.mark")) == (content, b"1"), path
+        if write_type in THROUGH_TYPES:
+            assert status.is_persisted and (cluster.ufs / path[1:]).read_bytes() == content, path
+    check_nothing_is_left(cluster)

@@ -368,7 +368,7 @@ class Harness:
             self.master.is_readable,
         )
         self.workers = FileSystemMasterWorkerService(
-            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.metadata
+            self.master.file_system, self.master.persistence, self.master.pinned_files
         )
         self.blocks = BlockMasterWorkerService(self.master.block_master, FakeMetrics())
 

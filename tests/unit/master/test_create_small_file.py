@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, NotLeader
+from pyalluxio.master.ops import create_protocol
 from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
-from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
 from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
@@ -47,7 +47,7 @@ async def test_a_file_that_is_written_through_needs_its_folder_first(
 ) -> None:
     """With its block at once, it would be acknowledged in a folder that the under storage does not have."""
     if not is_foreseen:  # as if the folder were deleted right after the check
-        monkeypatch.setattr(FileSystemMasterClientService, "_needs_storage", lambda *_: False)
+        monkeypatch.setattr(create_protocol, "may_need_storage", lambda _: False)
     disk = Disk()
     async with disk.master() as cluster:
         assert not (await create(cluster, 1, 5, "CACHE_THROUGH", "/d/first")).HasField("onlyBlockId")

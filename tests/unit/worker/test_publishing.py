@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.ufs.publishing import Publisher
+from pyalluxio.worker.ufs.ufs_file import UfsFile
 from pyalluxio.worker.ufs.ufs_mounts import MountInfo, UfsMounts
 
 FILE_ID = 33554431
@@ -29,6 +31,7 @@ class Master:
         self.ufs = ufs
         self.steps: list[tuple[int, bool]] = []
         self.reported: Any = None
+        self.announced_bytes: int | None = None
         self._is_ours = is_ours
         self._refuses = refuses
 
@@ -36,6 +39,8 @@ class Master:
         publication = request.options.publication
         self.steps.append((publication.kind, (self.ufs / "d/f").exists()))
         self.reported = publication
+        if publication.kind == publication_pb2.BEGIN:
+            self.announced_bytes = publication.length
         if publication.kind == self._refuses:
             raise FileDoesNotExist("The file was replaced.")
         if not self._is_ours:
@@ -79,7 +84,7 @@ async def test_a_file_gets_its_name_between_agreement_and_report(tmp_path: Path)
         (publication_pb2.BEGIN, False),
         (publication_pb2.END, True),
     ]
-    assert (master.reported.fileId, master.reported.length) == (FILE_ID, 5)
+    assert (master.reported.fileId, master.announced_bytes, master.reported.length) == (FILE_ID, 5, 5)
     assert files(tmp_path) == ["f"]
 
 
@@ -90,6 +95,23 @@ async def test_a_refused_file_leaves_nothing(tmp_path: Path, step: int) -> None:
         await write(Master(tmp_path, refuses=step))
     assert files(tmp_path) == []
     assert not (tmp_path / "d").exists()
+
+
+async def test_a_file_is_reported_although_its_client_dies(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The storage completes a request that was sent. Unknown to the master, the object would outlive its file."""
+    master, publish = Master(tmp_path), UfsFile._publish
+
+    async def publish_for_a_dead_client(file: UfsFile, **options: Any) -> str | None:
+        content_hash = await publish(file, **options)
+        writing.cancel()
+        await asyncio.sleep(0)  # the storage's reply is on its way
+        return content_hash
+
+    monkeypatch.setattr(UfsFile, "_publish", publish_for_a_dead_client)
+    writing = asyncio.create_task(write(master))
+    with pytest.raises(asyncio.CancelledError):
+        await writing
+    assert (master.reported.kind, master.reported.length, files(tmp_path)) == (publication_pb2.END, 5, ["f"])
 
 
 async def test_a_client_that_names_its_file_costs_no_question(tmp_path: Path) -> None:

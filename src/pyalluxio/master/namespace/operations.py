@@ -52,7 +52,7 @@ from pyalluxio.master.ops.free import FreeResult
 from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.ops.rename import RenameRequest
-from pyalluxio.master.ops.ufs_steps import NO_RESULTS, MakeDirectory, StalePlan, UfsResults, UfsStep
+from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
@@ -418,18 +418,13 @@ class FileSystemMaster:
         self, user: str, file_id: int, completion: CompleteFileRequest, move: RenameRequest | None
     ) -> None:
         """Create a file that has no inode yet; see `create_whole_file.run`."""
-        results, lock, usable = NO_RESULTS, self.reserved.lock_of(file_id), self.reserved.usable(file_id)
-        if lock is not None and usable is not None:
-            with self.view(user) as view:
-                steps = create_whole_file.plan(view, usable[0], completion)
-            results = await self._do(steps, Change(lock, self.pipeline.fence()))
 
         def run(context: OpContext) -> None:
             if not context.is_done(completion.operation_id):
-                emit = partial(create_whole_file.run, context, completion=completion, move=move, results=results)
+                emit = partial(create_whole_file.run, context, completion=completion, move=move)
                 self.reserved.create(file_id, completion.path, user, emit)
 
-        await self.write(user, run, (completion.path, *(() if move is None else changes.paths_of(move))), lock)
+        await self.write(user, run, (completion.path, *(() if move is None else changes.paths_of(move))))
         if (file := self.reserved.committed(file_id)) is not None:
             self._locations.adopt(file.block_ids)
 

@@ -7,15 +7,12 @@ Rule 2: it can only be created by the leadership that has protected it all the t
         gets NotFound and starts over.
 Rule 3: once its creation has begun, the protection ends only with the commit, or long after: a caller that gives up
         cannot withdraw a proposed entry.
-Rule 4: one that is written through can only be created under the lock with which its worker has published it.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections import OrderedDict
 from collections.abc import Callable
-from contextlib import suppress
 
 from msgspec import Struct
 
@@ -23,7 +20,6 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.clock import Clock
 from pyalluxio.master.commit.confirmation import Fence
-from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 
 FILES_MAX = 1000  # further ones are created at once, with a commit of their own
@@ -38,8 +34,6 @@ class _Reservation(Struct):
     began_s: float
     holds_directory: bool
     is_taken: bool = False
-    lock: PathLock | None = None  # under which it was published
-    ended: asyncio.Event | None = None
 
 
 class ReservedFiles:
@@ -70,37 +64,13 @@ class ReservedFiles:
             for each in self._by_id.values()
         )
 
-    def usable(self, file_id: int) -> tuple[ReservedFile, str] | None:
-        """Return a file whose creation has not begun and still may, and its user."""
-        found = self._by_id.get(file_id)
-        return None if found is None or found.is_taken or not self._is_usable(found) else (found.file, found.user)
-
-    def lock_of(self, file_id: int) -> PathLock | None:
-        """Return the lock that is held for a published file."""
-        found = self._by_id.get(file_id)
-        return None if found is None else found.lock
-
-    async def wait_for_creation(self, file_id: int, lock: PathLock, timeout_s: float) -> bool:
-        """Let a published file be created under this lock; return whether that began in time. If not, it never will."""
-        if self.usable(file_id) is None:
-            return False
-        found = self._by_id[file_id]
-        found.lock, found.ended = lock, asyncio.Event()
-        try:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(timeout_s):
-                    await found.ended.wait()
-        finally:
-            found.lock = None
-        return found.is_taken
-
     def create(self, file_id: int, path: str, user: str, emit: Callable[[ReservedFile], None]) -> None:
         """Let `emit` add a file to the current batch.
 
         Raises:   FileDoesNotExist: this user has not reserved it, or not with this leader, or too long ago.
         """
         found = self._open(file_id, path, user)
-        if found is None or not self._is_usable(found) or (found.file.request.write_type.is_through and not found.lock):
+        if found is None or not self._is_usable(found):
             raise FileDoesNotExist(f'File "{path}" was given up, or not completed in {USABLE_S:g} s: write it again.')
         emit(found.file)
         found.is_taken = True
@@ -115,8 +85,6 @@ class ReservedFiles:
 
     def _end(self, file_id: int) -> ReservedFile | None:
         found = self._by_id.pop(file_id, None)
-        if found is not None and found.ended is not None:
-            found.ended.set()
         return None if found is None else found.file
 
     def _is_usable(self, found: _Reservation) -> bool:

@@ -14,17 +14,21 @@ may be published without a lock, if its worker was paused, or by permission of a
 whether the file still belongs there. If it was deleted, renamed or replaced meanwhile, the published object is deleted,
 unless another file is stored there by now.
 
-A file that is only reserved has no inode that would claim its object. So its lock outlasts END, until the writer has
-completed it; if that does not happen within `SILENT_S`, the object is deleted, which is why it may not replace one. If
-the worker dies or is interrupted before it reports, an object at the path may be its own or another program's: it is
-loaded, so that users see it and can delete it.
+A worker may also die after it has published a file and before it reports that. The writer then deletes the file, and an
+object that stayed would be loaded as another program's, without the file's attributes. So BEGIN announces the length.
+If no report follows, the leader looks at the path before it unlocks it: a new object of that length counts as the
+file's own, and is deleted with it. This holds only for files that may replace any object. Had their worker lived a
+moment longer, an object of another program would be gone as well.
+
+To know that an object is new, the leader also looks at the path before the worker publishes. The worker waits for that
+if the file was created with its blocks, as the objects of the S3 endpoint are. Small streams would get much slower in a
+bucket, so their upload does not wait. If it overtakes the look, its object counts as an older one, and is kept.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Any
 
 from msgspec import Struct
 
@@ -34,8 +38,7 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
-from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import create_whole_file, write_through
+from pyalluxio.master.ops import write_through
 from pyalluxio.path import is_temporary
 from pyalluxio.wire.gen import publication_pb2
 
@@ -61,10 +64,13 @@ class _Lease:
         self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.released = asyncio.Event()
         self.is_taken = False  # another program's file is at the path
-        self.is_of_reserved = False
-        self.content: Content | None = None  # of a reserved file, once it is published
-        self.is_accepted = asyncio.Event()  # such a file may be completed now, or never
+        self.is_over = False  # a later report cannot rely on the lock
+        self.is_reported = False  # END has named the published object
         self._news: asyncio.Queue[bool] = asyncio.Queue()
+
+    def grant(self) -> None:
+        if not self.granted.done():
+            self.granted.set_result(None)
 
     def renew(self) -> None:
         self._news.put_nowait(True)
@@ -84,12 +90,11 @@ class _Lease:
 class Publications:
     """The leases of one master, by the numbers that workers have chosen for them."""
 
-    def __init__(self, master: FileSystemMaster, metadata: Metadata) -> None:
+    def __init__(self, master: FileSystemMaster) -> None:
         self._master = master
-        self._metadata = metadata
         self._leases: dict[int, _Lease] = {}
 
-    async def answer(self, mount_id: int, request: Any) -> Any:
+    async def answer(self, mount_id: int, request: publication_pb2.Step) -> publication_pb2.Reply:
         """Handle one request of a worker.
 
         Raises:   FileDoesNotExist: the file is no longer at its path.
@@ -98,15 +103,15 @@ class Publications:
         if request.kind == publication_pb2.ASK:
             return self._ask(place, request.fileId if request.HasField("fileId") else None)
         if request.kind == publication_pb2.BEGIN:
-            await self._begin(place, request.number)
+            await self._begin(place, request.number, request.length if request.HasField("length") else None)
             return publication_pb2.Reply(fileId=place.file_id, onlyNew=not await self._may_replace(place))
         await self._end(place, request)
         return publication_pb2.Reply(fileId=place.file_id)
 
-    def _ask(self, place: Place, file_id: int | None) -> Any:
+    def _ask(self, place: Place, file_id: int | None) -> publication_pb2.Reply:
         """Without a path, the request is for content that has no file yet."""
         with self._master.view() as context:
-            if file_id is None or (place.ufs_path and self._master.reserved.usable(file_id) is None):
+            if file_id is None or place.ufs_path:
                 path = write_through.path_at(context, place.mount_id, place.ufs_path)
                 file_id = write_through.file_at(context, path, file_id).id
             if not place.ufs_path:
@@ -114,11 +119,11 @@ class Publications:
             unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
             return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished)
 
-    async def _begin(self, place: Place, number: int) -> None:
+    async def _begin(self, place: Place, number: int, length_bytes: int | None) -> None:
         lease = self._leases.get(number)
         if lease is None or not lease.fence.holds():
             lease = self._leases[number] = _Lease(self._master.pipeline.fence())
-            self._master.run_in_background(self._hold(place, number, lease), f"publish-{place.file_id}")
+            self._master.run_in_background(self._hold(place, number, lease, length_bytes), f"publish-{place.file_id}")
         else:
             lease.renew()
         await asyncio.shield(lease.granted)
@@ -135,76 +140,56 @@ class Publications:
         found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
         return found is not None and Content(found.length_bytes, found.content_hash or "") in own
 
-    async def _hold(self, place: Place, number: int, lease: _Lease) -> None:
+    async def _hold(self, place: Place, number: int, lease: _Lease, length_bytes: int | None) -> None:
         try:
             with self._master.view() as context:
                 path = write_through.path_at(context, place.mount_id, place.ufs_path)
             async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
                 # After this, all changes proposed before the lock are committed.
                 await self._master.pipeline.submit(lambda batch: None)
-                if self._check_place(path, place.file_id):
-                    await self._hold_reserved(place, path, lease, lock)
-                    return
-                lease.granted.set_result(None)
+                with self._master.view() as context:
+                    write_through.file_at(context, path, place.file_id)
+                # At a temporary path, any object is deleted with the file.
+                is_watched = (
+                    length_bytes is not None
+                    and self._master.published.is_overwriting(place.file_id)
+                    and not is_temporary(path)
+                )
+                if not self._master.published.began_with_blocks(place.file_id):
+                    lease.grant()
+                earlier = await self._content_at(place) if is_watched else None
+                lease.grant()
                 await lease.wait()
+                lease.is_over = True
                 if lease.is_taken:
                     await self._leave_stored(path, place.file_id, lock)
+                elif is_watched and not lease.is_reported:
+                    later = await self._content_at(place)
+                    if later is not None and later != earlier and later.length_bytes == length_bytes:
+                        await self._record(place, later.length_bytes, later.content_hash)
         except AlluxioError as error:
             if not lease.granted.done():
                 lease.granted.set_exception(error)
                 lease.granted.exception()  # the worker that waited for it may have stopped
-            elif lease.is_of_reserved:
-                log.warning("%s may stay in the under storage, although its writer gave up: %s", place.ufs_path, error)
+            elif not lease.is_taken:
+                log.warning("%s may stay in the under storage, although its worker failed: %s", place.ufs_path, error)
         finally:
             lease.granted.cancel()  # does nothing after the worker got its reply
-            lease.is_accepted.set()
+            lease.is_over = True
             lease.released.set()
             if self._leases.get(number) is lease:
                 del self._leases[number]
 
-    async def _hold_reserved(self, place: Place, path: str, lease: _Lease, lock: PathLock) -> None:
-        """Agree, and return when the file is being created, or never will be. Raises FileDoesNotExist."""
-        self._metadata.absent.forget(path)
-        if await self._content_at(place) is not None:
-            raise FileDoesNotExist(f'The under storage has a file at "{path}" that is not loaded: write it again.')
-        lease.is_of_reserved = True
-        lease.granted.set_result(None)
-        await lease.wait()
-        content = lease.content
-        lease.is_accepted.set()  # END is answered in a later step of the loop
-        if content is None:
-            self._master.run_in_background(self._load(path), f"unreported-{place.file_id}")
-        elif not await self._master.reserved.wait_for_creation(place.file_id, lock, SILENT_S):
-            await self._delete_published(place, content, lease.fence)
-
-    async def _load(self, path: str) -> None:
-        try:
-            await self._metadata.load_path(path, Wanted())
-        except AlluxioError as error:
-            log.warning("%s may be in the under storage, although its writer has failed: %s", path, error)
-
-    def _check_place(self, path: str, file_id: int) -> bool:
-        """Check that a file may be published there; return whether it is only reserved. Raises FileDoesNotExist."""
-        file, user = self._master.reserved.usable(file_id) or (None, None)
-        with self._master.view(user) as context:
-            if file is None or file.request.path != path:
-                write_through.file_at(context, path, file_id)
-                return False
-            create_whole_file.check_storable(context, file)
-            return True
-
-    async def _end(self, place: Place, request: Any) -> None:
+    async def _end(self, place: Place, request: publication_pb2.Step) -> None:
         lease = self._leases.pop(request.number, None)
         if request.isTaken:
             await self._end_taken(place, lease)
             return
         if lease is not None:
             lease.end()
-            if lease.granted.done() and lease.fence.holds() and not lease.is_accepted.is_set():
-                if request.HasField("length") and lease.is_of_reserved:
-                    lease.content = Content(request.length, request.contentHash)
-                    await lease.is_accepted.wait()
-                elif request.HasField("length"):
+            if lease.granted.done() and lease.fence.holds() and not lease.is_over:
+                if request.HasField("length"):
+                    lease.is_reported = True
                     await self._record(place, request.length, request.contentHash)
                 return
         if request.HasField("length"):

@@ -13,6 +13,7 @@ from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_path import XAttrPropagation
+from pyalluxio.master.ops.create_protocol import Writer
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.list_status import ListRequest, PartialListRequest
 from pyalluxio.master.ops.rename import RenameRequest
@@ -20,6 +21,7 @@ from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc.file_messages import mode_of, operation_id_of
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.wire.fields import dict_of
+from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePOptions
 
 # A call of an enum runs two Python functions, and most requests have several.
 _write_type, _ttl_action, _propagation = cache(WriteType), cache(TtlAction), cache(XAttrPropagation)
@@ -70,6 +72,19 @@ def create_file_request(message: Any) -> CreateFileRequest:
         replication_min=options.replicationMin,
         replication_max=options.replicationMax,
         overwrite=options.overwrite,
+    )
+
+
+def writer_of(options: CreateFilePOptions, if_file_id: int | None) -> Writer:
+    """Return what the options of CreateFile say about the client; `if_file_id` is its condition, if that counts."""
+    return Writer(
+        length_bytes=options.lengthBytes,
+        links_blocks=options.withAllBlocks,
+        can_start_over=options.mayBeDeferred,
+        replaces_when_complete=options.replaceWhenComplete,
+        is_hidden=options.hiddenUntilComplete,
+        renews=options.renewsWhileOpen,
+        if_file_id=if_file_id,
     )
 
 

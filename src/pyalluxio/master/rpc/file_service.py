@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -34,19 +33,19 @@ from pyalluxio.master.namespace.unlisted_files import UnlistedFiles
 from pyalluxio.master.ops import (
     complete_file,
     create_file,
+    create_protocol,
     create_small_file,
-    create_whole_file,
     get_new_block_id,
     hidden_files,
     lost_files,
 )
-from pyalluxio.master.ops.changes import Operation, Planned, may_need_storage
+from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.ufs_steps import StalePlan
-from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.call_ids import call_id
@@ -57,7 +56,6 @@ from pyalluxio.master.rpc.mount_calls import MountCalls
 from pyalluxio.master.rpc.read_calls import ReadCalls
 from pyalluxio.master.rpc.sync_calls import SyncCalls
 from pyalluxio.master.rpc.writers import Writers
-from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
@@ -97,124 +95,91 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     # --- creating --------------------------------------------------------------------------------------------------
 
-    async def create_file(self, request: Any, call: Call) -> Any:
-        wanted = requests.create_file_request(request)
-        if_file_id = self._condition(call.user, request.options)
-        if if_file_id is not None:
-            wanted.overwrite = True
-        await self._sync(request, wanted.path)
-        if wanted.write_type.is_through:
-            await self._load_stored(call.user, wanted, requests.metadata_wanted(request.options.commonOptions))
-        elif wanted.write_type.is_async and not wanted.overwrite:
-            await self._unlisted.check_free(call.user, wanted)
-        is_only_here = wanted.overwrite and await self._is_only_here(call.user, wanted)
-        is_hidden = request.options.hiddenUntilComplete
-        is_linked = is_hidden and request.options.withAllBlocks
-        may_wait = request.options.mayBeDeferred or (is_linked and not wanted.write_type.is_through)
-        reserved = await self._reserve(call.user, wanted, request.options, if_file_id) if may_wait else None
-        if reserved is not None:
-            info, block_id = reserved
-        elif is_hidden or (wanted.overwrite and request.options.replaceWhenComplete):
-            info, block_id = await self._create_beside(call.user, wanted, request.options, if_file_id)
-        else:
-            info, block_id = await self._create(call.user, wanted, request.options)
-        if wanted.overwrite and not is_only_here:
-            self._master.published.overwrite(info.fileId)
-            if not wanted.write_type.is_through:
-                self._overwritten.look(wanted.path, info.fileId)
-        self._metadata.absent.forget(wanted.path)
-        reply = messages.CreateFilePResponse(fileInfo=info, knowsFileIds=True, onlyBlockId=block_id)
-        if if_file_id is not None:
+    async def create_file(self, request: messages.CreateFilePRequest, call: Call) -> messages.CreateFilePResponse:
+        creation = requests.create_file_request(request)
+        writer = requests.writer_of(request.options, self._condition(call.user, request.options))
+        if writer.if_file_id is not None:
+            creation.overwrite = True
+        await self._sync(request, creation.path)
+        if creation.write_type.is_through:
+            await self._load_stored(call.user, creation, requests.metadata_wanted(request.options.commonOptions))
+        elif creation.write_type.is_async and not creation.overwrite:
+            await self._unlisted.check_free(call.user, creation)
+        is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
+        reply = await self._create(call.user, creation, writer)
+        if creation.overwrite and not is_only_here:
+            self._master.published.overwrite(reply.fileInfo.fileId, has_blocks=reply.HasField("onlyBlockId"))
+            if not creation.write_type.is_through:
+                self._overwritten.look(creation.path, reply.fileInfo.fileId)
+        self._metadata.absent.forget(creation.path)
+        reply.knowsFileIds = True
+        if writer.if_file_id is not None:
             reply.knowsIfFileId = True
-        if reserved is not None:
-            reply.isDeferred = True
-        else:
-            self._writers.created(info.path, call)
+        if not reply.isDeferred:
+            self._writers.created(reply.fileInfo.path, call)
         return reply
 
-    def _condition(self, user: str, options: Any) -> int | None:
-        """Return the id of the file that a new one must replace.
-
-        While an older master may become the leader, this one ignores the condition, as that one does. The client then
-        gets the same refusal from both.
-        """
+    def _condition(self, user: str, options: messages.CreateFilePOptions) -> int | None:
+        """Return the id of the file that a new one must replace."""
         if not (options.HasField("ifFileId") and options.hiddenUntilComplete):
             return None
         with self._master.view(user) as context:
-            return options.ifFileId if features.is_on(context.tx, features.Feature.CONDITIONAL_REPLACE) else None
+            return options.ifFileId if create_protocol.supports_conditions(context) else None
 
-    async def _create(self, user: str, wanted: CreateFileRequest, options: Any) -> tuple[Any, int | None]:
-        """Create a file; return the message of its status, and its first block if it has got its blocks."""
-        length_bytes = options.lengthBytes
-        if length_bytes and wanted.write_type is not WriteType.THROUGH and not self._needs_storage(user, wanted):
-            run = partial(
-                create_small_file.run, request=wanted, length_bytes=length_bytes, all_blocks=options.withAllBlocks
-            )
-            with suppress(StalePlan):  # it does need the storage by now
-                info, block_id = await self._master.write(user, run, (wanted.path,))
-                return file_info_message(info), block_id
-        info = await self._master.change(user, wanted)
-        if not options.withAllBlocks:
-            return file_info_message(info), None
-        add = partial(create_small_file.add_all_blocks, request=wanted, file_id=info.file_id, length_bytes=length_bytes)
-        return file_info_message(info), await self._master.write(user, add, (wanted.path,))
-
-    async def _reserve(
-        self, user: str, wanted: CreateFileRequest, options: Any, if_file_id: int | None
-    ) -> tuple[Any, int | None] | None:
-        """Answer like `_create_beside`, but leave the creation to CompleteFile; None if that is not possible."""
-        master, length_bytes, is_hidden = self._master, options.lengthBytes, options.hiddenUntilComplete
-        is_through = wanted.write_type.is_through
-        if is_through and if_file_id is not None:
-            return None  # it would be stored at its own path, without the rename that checks the condition
-        with master.view(user) as context:
-            is_possible = create_whole_file.is_possible(context, wanted, length_bytes, all_blocks=options.withAllBlocks)
-            if not (is_possible and master.reserved.has_room()):
-                return None
-            chosen = wanted
-            if is_through:
-                chosen = replace(wanted, overwrite=False)
-            elif is_hidden or wanted.overwrite:
-                chosen = create_file.beside(
-                    context, wanted, secrets.randbits(64), renews=True, is_hidden=is_hidden, if_file_id=if_file_id
-                )
-            acl = create_whole_file.attributes(context, chosen)
-            ufs_path, mount = context.mounts.resolve(chosen.path)
-            fence, file_id = master.pipeline.fence(), master.journaled_file_id(context)
+    async def _create(self, user: str, request: CreateFileRequest, writer: Writer) -> messages.CreateFilePResponse:
+        """Create or reserve a file, as `create_protocol` decides; the status in the reply has the path that it got."""
+        if writer == create_protocol.PLAIN_WRITER:
+            return await self._create_now(user, request, writer, CreateProtocol.EMPTY)
+        master, operation_id = self._master, request.operation_id
+        number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
+        attempts_left = CREATIONS_MAX
+        while True:
+            attempts_left -= 1
+            with master.view(user) as context:
+                may_reserve = master.reserved.has_room()
+                protocol, chosen = create_protocol.choose(context, request, writer, number, may_reserve=may_reserve)
+                if protocol is CreateProtocol.RESERVED:
+                    create_file.check(context, chosen)
+                    ufs_path, fence = context.mounts.resolve(chosen.path).ufs_path, master.pipeline.fence()
+                    file_id = master.journaled_file_id(context)
+                    break
+            try:
+                return await self._create_now(user, chosen, writer, protocol)
+            except FileAlreadyExists:
+                # A file to replace has appeared at a path that was free: now the new one belongs beside it.
+                was_free = request.overwrite and not chosen.overwrite and chosen.path == request.path
+                if not (was_free and attempts_left):
+                    raise
         if file_id is None:
             file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
-        file = ReservedFile(file_id, replace(chosen, recursive=False), length_bytes)
-        master.reserved.add(file, user, fence, holds_directory=is_hidden or is_through)
+        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes)
+        master.reserved.add(file, user, fence, holds_directory=writer.is_hidden)
         info = messages.FileInfo(
             fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
         )
-        if is_through:  # for the worker that stores it
-            info.mountId, info.owner, info.group, info.mode = mount.mount_id, acl.owner, acl.group, acl.mode
-        return info, file.block_ids[0]
+        return messages.CreateFilePResponse(fileInfo=info, onlyBlockId=file.block_ids[0], isDeferred=True)
 
-    def _needs_storage(self, user: str, wanted: CreateFileRequest) -> bool:
-        if not may_need_storage(wanted):
-            return False
-        with self._master.view(user) as context:
-            return bool(create_file.plan(context, wanted))
-
-    async def _create_beside(
-        self, user: str, wanted: CreateFileRequest, options: Any, if_file_id: int | None
-    ) -> tuple[Any, int | None]:
-        """Create a file without changing an existing one at its path; the status has the path where it was created."""
-        operation_id, renews, is_hidden = wanted.operation_id, options.renewsWhileOpen, options.hiddenUntilComplete
-        number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
-        for attempt in range(1, CREATIONS_MAX + 1):
-            with self._master.view(user) as context:
-                chosen = create_file.beside(
-                    context, wanted, number, renews=renews, is_hidden=is_hidden, if_file_id=if_file_id
-                )
+    async def _create_now(
+        self, user: str, request: CreateFileRequest, writer: Writer, protocol: CreateProtocol
+    ) -> messages.CreateFilePResponse:
+        """Journal a new file, with its blocks if the protocol says so."""
+        master, length_bytes, block_id = self._master, writer.length_bytes, None
+        if protocol is CreateProtocol.WITH_BLOCKS:
+            run = partial(
+                create_small_file.run, request=request, length_bytes=length_bytes, all_blocks=writer.links_blocks
+            )
             try:
-                return await self._create(user, chosen, options)
-            except FileAlreadyExists:
-                if chosen.path != wanted.path or chosen.overwrite or attempt == CREATIONS_MAX:
-                    raise
-        raise FileAlreadyExists(f'File "{wanted.path}" already exists.')
+                info, block_id = await master.write(user, run, (request.path,))
+            except StalePlan:  # it does need the under storage by now
+                return await self._create_now(user, request, writer, create_protocol.with_storage(writer))
+        else:
+            info = await master.change(user, request)
+        if protocol is CreateProtocol.BLOCKS_FOLLOW:
+            add = partial(
+                create_small_file.add_all_blocks, request=request, file_id=info.file_id, length_bytes=length_bytes
+            )
+            block_id = await master.write(user, add, (request.path,))
+        return messages.CreateFilePResponse(fileInfo=file_info_message(info), onlyBlockId=block_id)
 
     async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
         """Load the under storage's file at the path of a file to be written through, if it may be unknown here.
@@ -273,7 +238,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._metadata.absent.forget(wanted.path)
         return messages.CreateDirectoryPResponse()
 
-    async def get_new_block_id_for_file(self, request: Any, call: Call) -> Any:
+    async def get_new_block_id_for_file(
+        self, request: messages.GetNewBlockIdForFilePRequest, call: Call
+    ) -> messages.GetNewBlockIdForFilePResponse:
         path = paths.parse(request.path)
         file_id = request.options.fileId if request.options.HasField("fileId") else None
         if file_id is None:
@@ -285,7 +252,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         )
         return messages.GetNewBlockIdForFilePResponse(id=block_id)
 
-    async def complete_file(self, request: Any, call: Call) -> Any:
+    async def complete_file(self, request: messages.CompleteFilePRequest, call: Call) -> messages.CompleteFilePResponse:
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)

@@ -9,7 +9,6 @@ from typing import Any
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.mounted_folder import MountedFolder
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.ufs_sync import Metadata
 from pyalluxio.master.ops import get_status, live_writers
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
@@ -34,13 +33,11 @@ JUDGED_AT_ONCE = 500
 class FileSystemMasterWorkerService:
     """Pinned files, mounts and statuses for workers, and files to persist for those that can."""
 
-    def __init__(
-        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, metadata: Metadata
-    ) -> None:
+    def __init__(self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles) -> None:
         self._master = master
         self._persistence = persistence
         self._pins = pins
-        self._publications = Publications(master, metadata)
+        self._publications = Publications(master)
 
     def get_pinned_file_ids(self, request: Any, call: Call) -> Any:
         """Return the files whose blocks must not be evicted: pinned ones, and those still to be persisted.

@@ -131,9 +131,7 @@ def handlers(parts: Parts) -> list[Handler]:
         parts.numbers,
         clear=lambda: clear_counters(master),
     )
-    workers = FileSystemMasterWorkerService(
-        master.file_system, master.persistence, master.pinned_files, master.metadata
-    )
+    workers = FileSystemMasterWorkerService(master.file_system, master.persistence, master.pinned_files)
     jobs = JobMasterClientService(master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms)
     of_blocks = BlockMasterClientService(blocks, master.file_system.check_superuser)
     of_meta = handlers_of(meta_service.SERVICE, meta)

@@ -51,32 +51,35 @@ class Publication:
         self._number = random.getrandbits(NUMBER_BITS)
 
     @asynccontextmanager
-    async def agreed(self) -> AsyncIterator[Published]:
-        """Keep the path locked while the caller publishes the file and fills in the result.
+    async def agreed(self, length_bytes: int) -> AsyncIterator[Published]:
+        """Keep the path locked while the caller publishes a file of this length and fills in the result.
 
         If the caller raises AlreadyExists, the master is informed that another file is stored there.
 
         Raises:   NotFound: the file is no longer at its path, and the published one was deleted again.
         """
-        renewing = asyncio.create_task(self._renew(), name="renew-publication")
+        renewing = asyncio.create_task(self._renew(length_bytes), name="renew-publication")
         published = Published()
         try:
-            begun = await self._step(publication_pb2.BEGIN)
+            begun = await self._step(publication_pb2.BEGIN, length=length_bytes)
             published.only_new = begun is not None and begun.onlyNew
             yield published
         except BaseException as error:
             renewing.cancel()
             with contextlib.suppress(AlluxioError):
-                await self._step(publication_pb2.END, isTaken=isinstance(error, AlreadyExists))
+                await self._end(published, isTaken=isinstance(error, AlreadyExists))
             raise
         renewing.cancel()
-        await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash)
+        await self._end(published)
 
-    async def _renew(self) -> None:
+    async def _end(self, published: Published, **more: Any) -> None:
+        await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash, **more)
+
+    async def _renew(self, length_bytes: int) -> None:
         while True:
             await asyncio.sleep(RENEW_S)
             with contextlib.suppress(AlluxioError):  # the end of the publication reports the result
-                await self._step(publication_pb2.BEGIN)
+                await self._step(publication_pb2.BEGIN, length=length_bytes)
 
     async def _step(self, kind: Any, **more: Any) -> Any | None:
         options = publication_pb2.Step(

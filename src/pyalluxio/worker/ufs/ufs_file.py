@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 from pyalluxio.errors import AlreadyExists
@@ -10,7 +11,7 @@ from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.ufs.publishing import Publication
+from pyalluxio.worker.ufs.publishing import Publication, Published
 from pyalluxio.worker.ufs.ufs_mounts import Mount, is_same_path
 
 
@@ -88,10 +89,20 @@ class UfsFile:
         if self._publication is None:
             content_hash = await self._publish()
         else:
-            async with self._publication.agreed() as published:
-                content_hash = await self._publish(only_new=published.only_new)
-                published.length_bytes, published.content_hash = self.position, content_hash
+            async with self._publication.agreed(self.position) as published:
+                publishing = asyncio.ensure_future(self._publish_agreed(published))
+                try:
+                    await asyncio.shield(publishing)
+                except asyncio.CancelledError:
+                    # The client has died. The storage may still name the file, and the master has to learn of that.
+                    await asyncio.gather(publishing, return_exceptions=True)
+                    raise
+            content_hash = published.content_hash
         return content_hash if self._mount.ufs.is_object_store else None
+
+    async def _publish_agreed(self, published: Published) -> None:
+        published.content_hash = await self._publish(only_new=published.only_new)
+        published.length_bytes = self.position
 
     async def _publish(self, *, only_new: bool = False) -> str | None:
         writer, self._writer = self._writer, None
