@@ -1,18 +1,22 @@
 """Actions on a page use the same handlers as calls over the network, with the user and the address of the browser.
 
-So permissions, the leader's checks and the audit log are the same as for every other call.
+So permissions, the leader's checks and the audit log are the same as for every other call. A `Dispatcher` counts the
+calls, and stops the process if one of them finds an invariant broken.
 """
 
 from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import aclosing
 from typing import Any
 
 from starlette.requests import Request
 
-from pyalluxio.errors import Unavailable
+from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
+from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.dispatcher import Dispatcher, Fatal
 from pyalluxio.wire.handlers import Call, Handler, ended_by_server
 from pyalluxio.wire.methods import Method
 from pyalluxio.wire.sasl import Identity
@@ -25,38 +29,60 @@ class OwnCalls:
     """The handlers of this process; there are none before it has opened its ports."""
 
     def __init__(self) -> None:
-        self._handlers: dict[tuple[str, str], Handler] = {}
+        self._dispatcher = Dispatcher(())
 
-    def serve(self, handlers: Iterable[Handler]) -> None:
-        """Have calls answered by these."""
-        self._handlers = {(handler.method.service, handler.method.name): handler for handler in handlers}
+    def serve(self, handlers: Iterable[Handler], *, times: CallTimes | None = None, on_fatal: Fatal = None) -> None:
+        """Have calls answered by these; the other arguments are those of the process's RPC port."""
+        self._dispatcher = Dispatcher(handlers, times=times, on_fatal=on_fatal)
 
     async def unary(self, method: Method, request: Any, call: Call) -> Any:
         """Return the response to a request. Raises AlluxioError as a client would get it, or TimeoutError."""
         handler, message = self._found(method, request)
-        try:
-            async with asyncio.timeout(TIMEOUT_S):
-                response = handler.function(message, call)
-                response = await response if inspect.isawaitable(response) else response
-        except asyncio.CancelledError as cancelled:
-            error = ended_by_server(cancelled)
-            if error is None:
-                raise
-            raise error from None
-        return _parsed(method, response)
 
-    async def streaming(self, method: Method, request: Any, call: Call) -> AsyncGenerator[Any, None]:
-        """Yield the responses to a request."""
+        async def work() -> Any:
+            response = handler.function(message, call)
+            return _parsed(method, await response if inspect.isawaitable(response) else response)
+
+        return await self._dispatch(method, work())
+
+    async def streaming(self, method: Method, request: Any, call: Call, take: Callable[[Any], bool]) -> None:
+        """Pass the responses to a request to `take`, which returns whether it wants more. Raises like `unary`."""
         handler, message = self._found(method, request)
-        responses = handler.function(message, call)
-        try:
-            async for response in responses:
-                yield _parsed(method, response)
-        finally:
-            await responses.aclose()
+
+        async def work() -> None:
+            async with aclosing(handler.function(message, call)) as responses:
+                async for response in responses:
+                    if not take(_parsed(method, response)):
+                        return
+
+        await self._dispatch(method, work())
+
+    async def _dispatch(self, method: Method, work: Awaitable[Any]) -> Any:
+        result: Any = None
+        failure: AlluxioError | None = None
+
+        async def keep_outcome() -> None:
+            # Pages need the class of an error, such as NotLeader, which a status does not have.
+            nonlocal result, failure
+            try:
+                result = await work
+            except (AlluxioError, asyncio.CancelledError) as error:
+                failure = error if isinstance(error, AlluxioError) else ended_by_server(error)
+                raise
+
+        def end(status: Status, text: str) -> None:
+            nonlocal failure
+            if failure is None and status is not Status.OK:
+                failure = from_status(status, text)
+
+        async with asyncio.timeout(TIMEOUT_S):
+            await self._dispatcher.run(method.path, method.name, keep_outcome(), end)
+        if failure is not None:
+            raise failure
+        return result
 
     def _found(self, method: Method, request: Any) -> tuple[Handler, Any]:
-        handler = self._handlers.get((method.service, method.name))
+        handler = self._dispatcher.handlers.get(method.path)
         if handler is None:
             raise Unavailable("This process is starting. Try again in a few seconds.")
         return handler, request.SerializeToString() if handler.raw_request else request

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import aclosing
 from typing import Any
 
 from pyalluxio import path as paths
@@ -57,13 +56,13 @@ async def delete(calls: OwnCalls, path: str, call: Call) -> str:
 async def persist(calls: OwnCalls, path: str, call: Call) -> str:
     """Start to persist the files at or below a path that are not in the under storage yet."""
     options = pb.ListStatusPOptions(recursive=True, loadMetadataType=pb.LoadMetadataPType.NEVER)
-    listed = calls.streaming(method(SERVICE, "ListStatus"), pb.ListStatusPRequest(path=path, options=options), call)
     waiting: list[str] = []
-    async with aclosing(listed):
-        async for answer in listed:
-            waiting += [info.path for info in answer.fileInfos if _is_missing(info)]
-            if len(waiting) >= PERSISTED_AT_ONCE_MAX:
-                break
+
+    def take(response: pb.ListStatusPResponse) -> bool:
+        waiting.extend(info.path for info in response.fileInfos if _is_missing(info))
+        return len(waiting) < PERSISTED_AT_ONCE_MAX
+
+    await calls.streaming(method(SERVICE, "ListStatus"), pb.ListStatusPRequest(path=path, options=options), call, take)
     chosen = waiting[:PERSISTED_AT_ONCE_MAX]
     for begin in range(0, len(chosen), PERSISTED_TOGETHER):
         await asyncio.gather(*(_persist(calls, each, call) for each in chosen[begin : begin + PERSISTED_TOGETHER]))

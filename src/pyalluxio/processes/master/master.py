@@ -238,7 +238,7 @@ class MasterProcess:
             masters_allowed=self._admission,
         )
         served = [*handlers(parts), *handlers_of(process_service.SERVICE, process)]
-        pages.own_calls.serve(with_administration_audited(master, served))
+        pages.own_calls.serve(with_administration_audited(master, served), times=master.call_times, on_fatal=self._fail)
         options = server_options(conf, "master", self._tls)
         server_of = functools.partial(
             Server,

@@ -216,7 +216,7 @@ async def _serve(conf: Configuration) -> None:
             *handlers_of(process_service.SERVICE, process),
             *handlers_of(copy_service.SERVICE, CopyService(copies, check_superuser)),
         ]
-        pages.own_calls.serve(own_handlers)
+        pages.own_calls.serve(own_handlers, times=times, on_fatal=worker_port.die)
         versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
         handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
