@@ -23,8 +23,7 @@ from pyalluxio.client import options
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
-from pyalluxio.client.read.listed_files import may_be_read_by_all
-from pyalluxio.client.read.quick_open import QuickOpen
+from pyalluxio.client.read.listed_files import QuickOpen, may_be_read_by_all
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
     AlluxioError,
@@ -38,6 +37,7 @@ from pyalluxio.errors import (
     NotFound,
 )
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
+from pyalluxio.wire.gen import journal_file_pb2
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -308,6 +308,16 @@ class PathCalls:
         )
         await self._master.check_access(path, wanted)
 
+    async def require_readable(self, status: FileInfo, user: str) -> None:
+        """Raise PermissionDenied unless `user`, who is this client's user, may read a file whose status is known.
+
+        The leader checks this when a file is opened. Programs that serve files to other users call it as well, because
+        they answer from a status, and because official masters and those before 0.3 do not check an open.
+        """
+        needed = 0o400 if status.owner == user else 0o044
+        if status.mode & needed != needed or status.has_extended_acl:
+            await self.check_access(status.path, "r--")
+
     async def inconsistent_paths(self, path: StrPath) -> list[str]:
         """Return the paths at and below `path` that differ from the under storage, which is listed again for this."""
         path = self._path_to_read(path)
@@ -409,6 +419,22 @@ class PathCalls:
         async with self._naming_files_on_the_way(target):
             await self._master.rename(self._path(source), target, options.rename(self._defaults_at(target)))
 
+    async def replace(self, source: StrPath, target: StrPath) -> None:
+        """Rename a file over another one in one step. Official masters delete the other one first.
+
+        Raises:   AlreadyExists: the target is a directory.
+        """
+        status, target = await self.get_status(source), self._new_path(target)
+        defaults = self._defaults_at(target)
+        wanted = pb.RenamePOptions(
+            persist=defaults.persist_on_rename or status.persistence_state != "NOT_PERSISTED",
+            s3SyntaxOptions=pb.S3SyntaxOptions(overwrite=True),
+            replaceFile=True,
+            # The master gives the file the TTL of the request.
+            commonOptions=options.common(defaults, ttl_ms=status.ttl_ms, ttl_action=status.ttl_action, with_id=True),
+        )
+        await self._master.rename(status.path, target, wanted)
+
     async def set_attribute(
         self,
         path: StrPath,
@@ -444,6 +470,14 @@ class PathCalls:
             recursive=recursive,
             xattr=xattr,
         )
+        await self._master.set_attribute(path, wanted)
+
+    async def remove_xattr(self, path: StrPath, *names: str) -> None:
+        """Remove extended attributes; names that the path does not have are ignored."""
+        path = self._path(path)
+        wanted = options.set_attribute(self._defaults_at(path))
+        wanted.xattr.update(dict.fromkeys(names, b""))
+        wanted.xattrUpdateStrategy = journal_file_pb2.DELETE_KEYS
         await self._master.set_attribute(path, wanted)
 
     async def set_acl(

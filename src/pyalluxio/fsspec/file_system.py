@@ -28,8 +28,7 @@ from fsspec.callbacks import DEFAULT_CALLBACK, Callback
 from fsspec.utils import isfilelike, stringify_path
 
 from pyalluxio import path as paths
-from pyalluxio.client import local_calls
-from pyalluxio.client.blocking.new_text import NewText
+from pyalluxio.client.blocking.blocking_files import NewText
 from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local
 from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
@@ -405,7 +404,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         except AlreadyExists:
             if await self._isdir(path1) or await self._isdir(path2):
                 raise
-            await local_calls.replace(client, await client.get_status(path1), path2)
+            await client.replace(path1, path2)
         except InvalidArgument:
             await self._info(path1)  # raises NotDirectory if that is the reason
             if not await is_other_mount(client, path1, path2):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import stat
 
-from pyalluxio.client import local_calls
 from pyalluxio.errors import PermissionDenied
 from pyalluxio.fuse.attributes import MTIME, Attributes
 from pyalluxio.fuse.refusals import Refused
@@ -16,7 +15,7 @@ async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -
     """Make the calls that turn `stored` into `wanted`, and update `stored` after each. No difference costs no call."""
     fs = tree.fs
     if removed := stored.xattr.keys() - wanted.xattr.keys():
-        await local_calls.remove_xattr(fs, path, *removed)
+        await fs.remove_xattr(path, *removed)
     values = {name: value for name, value in wanted.xattr.items() if stored.xattr.get(name) != value}
     # The owner may set the time of a read-only file, which the master allows only together with the mode.
     needs_mode = wanted.mode != stored.mode or (MTIME in values and not stored.mode & stat.S_IWUSR)

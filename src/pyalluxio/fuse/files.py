@@ -28,7 +28,6 @@ from typing import NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
-from pyalluxio.client.read_permission import require_readable
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FileIncomplete, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fuse import callers
@@ -278,7 +277,7 @@ class Files:
         try:
             if not nodes.update(node, Attributes.of(file.version), asked_s):
                 raise stale()
-            await require_readable(self._tree.fs, file.version, self._tree.user)
+            await self._tree.fs.require_readable(file.version, self._tree.user)
         except BaseException:
             await file.close()
             raise

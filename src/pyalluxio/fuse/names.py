@@ -10,7 +10,6 @@ import stat
 from time import monotonic
 
 from pyalluxio import path as paths
-from pyalluxio.client import local_calls
 from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse import changes
 from pyalluxio.fuse.attributes import SYMLINK, Attributes
@@ -156,7 +155,7 @@ class Names:
         source, target = tree.nodes.path(node), tree.path_in(new_parent, new)
         if node.attributes.kind != stat.S_IFDIR:
             async with self._files.deleting(new_parent.children.get(new)):
-                await local_calls.replace(tree.fs, await tree.fs.get_status(source), target)
+                await tree.fs.replace(source, target)
             return
         existing = await tree.status(target)
         if existing is not None:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import codecs
 import io
+import sys
 import warnings
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
-from pyalluxio.client.blocking.new_text import NewText
 from pyalluxio.client.read.block_reader import writable_view
 from pyalluxio.client.tracebacks import cut, end_at_caller
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
@@ -18,12 +19,36 @@ if TYPE_CHECKING:
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
 
+# Python writes no byte order mark where it cannot seek, and then refuses to read the text.
+_WITH_MARK = frozenset({"utf-16", "utf-32"})
+
 READ_BUFFER_BYTES = 1 << 20
 WRITE_BUFFER_BYTES = 1 << 20
 
 _ACTIONS = "rwx"
 # From a warning to the program's call: here, `FileSystem.open`, and what shortens its tracebacks.
 _CALLER = 4
+
+
+class NewText(io.TextIOWrapper):
+    """What Python's own `open` returns, except that a file that the program does not close never becomes complete."""
+
+    def __init__(
+        self, file: Any, encoding: str | None = None, errors: str | None = None, newline: str | None = None
+    ) -> None:
+        name = codecs.lookup(encoding).name if encoding else ""
+        if name in _WITH_MARK:
+            super().__init__(file, f"{name}-{sys.byteorder[0]}e", errors, newline)
+            self.write("\ufeff")
+        else:
+            super().__init__(file, encoding, errors, newline)
+
+    def close(self) -> None:
+        """Close the file. A forked child may do that: `discard_on_error` looks for this method among its callers."""
+        super().close()
+
+    def __del__(self) -> None:
+        return  # Python would flush and close here; the file below notices that it was not closed
 
 
 @end_at_caller

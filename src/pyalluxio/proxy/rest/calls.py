@@ -12,7 +12,6 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader, check_readable
-from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import Exchange
@@ -132,7 +131,7 @@ async def _listing(fs: AsyncFileSystem, path: str, options: dict[str, Any]) -> A
 async def _readable(fs: AsyncFileSystem, path: str, user: str) -> FileInfo:
     status = await fs.get_status(path)
     check_readable(status)
-    await require_readable(fs, status, user)
+    await fs.require_readable(status, user)
     return status
 
 

@@ -11,7 +11,6 @@ from xml.etree.ElementTree import Element
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.client.read_permission import require_readable
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.payload import Payload
@@ -92,7 +91,7 @@ class Request:
         address = address or self.address
         found = await self.status(address.path)
         if found is not None and found.is_directory == address.is_folder and is_object(found):
-            await require_readable(self.fs, found, self.user)
+            await self.fs.require_readable(found, self.user)
             return found
         if found is None:
             await self.bucket(address)
