@@ -1,4 +1,4 @@
-"""CompleteMultipartUpload: the object takes over the blocks of its parts with one commit.
+"""CompleteMultipartUpload: the object takes over the blocks of its parts.
 
 All blocks of a file have one size, so that works if the parts have, too, as nearly all clients send them. Otherwise,
 or if a part is no longer cached, the parts are copied. They are deleted last, so a failed request can be repeated.
