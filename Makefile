@@ -18,7 +18,7 @@ test: ## the README's command
 
 full: ## all that the gate leaves out or does in small: many kills, every documented command, an hour of churn (needs Java)
 	PYALLUXIO_FULL=1 .ci/run --timeout 3600
-	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py
+	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
 	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/test_churn.py
 	PYALLUXIO_CHURN_S=600 PYALLUXIO_CHURN_MASTERS=3 bin/test --timeout 0 -rP tests/e2e/test_churn.py
 
@@ -29,11 +29,11 @@ sim: ## the core under scripted and random faults; whole masters under a seeded 
 	bin/test tests/raft tests/property tests/sim
 
 sim-mutants: ## every bug that is put in must be found by the simulator
-	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py
+	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
 
 soak: ## the simulator for long: SEEDS fresh runs of whole masters and of the core, and every bug; then the other three
 	SEEDS=$${SEEDS:-5000} bin/test --timeout 0 tests/sim/test_simulation.py tests/raft/test_random.py
-	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py
+	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
 	$(MAKE) soak-failover soak-catch-up soak-backup
 
 soak-failover: ## real masters killed, stopped, paused under clients for about 20 minutes; writes docs/reliability.md (needs Java)
