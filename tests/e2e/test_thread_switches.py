@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import re
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -21,41 +22,70 @@ from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-QUIET_CALLS, CALLS_MAX = 20, 900
+SERIES_CALLS, CHEAP_CALLS_MIN, CALLS_MAX = 40, 32, 500
 SWITCHES_MAX, READ_SWITCHES_MAX = 20, 7
 TIMEOUT_S = 60
 MKDIR = method("alluxio.grpc.file.FileSystemMasterClientService", "CreateDirectory")
 READ_BLOCK = method("alluxio.grpc.block.BlockWorker", "ReadBlock")
 
 
-def switches_by_thread(pid: int) -> dict[str, int]:
+def threads_of(pids: Sequence[int]) -> list[Path]:
+    return [thread for pid in pids for thread in Path(f"/proc/{pid}/task").iterdir()]
+
+
+def switches_by_thread(pids: Sequence[int]) -> dict[str, int]:
     """Return how often each thread has gone to sleep; being preempted by other programs does not count."""
     counts = {}
-    for thread in Path(f"/proc/{pid}/task").iterdir():
+    for thread in threads_of(pids):
         with suppress(FileNotFoundError, ProcessLookupError):  # it has ended
             status = (thread / "status").read_text()
             counts[thread.name] = int(re.findall(r"^voluntary_ctxt_switches:\s+(\d+)", status, re.MULTILINE)[0])
     return counts
 
 
-async def require_few_switches(call: Callable[[int], Awaitable[object]], switches_max: int, *pids: int) -> None:
-    """Make calls one at a time, until enough of them have stayed within a number of switches.
+@contextmanager
+def ahead_of_other_programs(pids: Sequence[int]) -> Iterator[bool]:
+    """Give processes real-time priority, and yield whether that is permitted.
 
-    Heartbeats, and waits for the interpreter's lock on a busy machine, only add to a count: they take more calls.
+    If the holder of the interpreter's lock waits for a core, the other threads wake up again and again to ask for the
+    lock. That would multiply the count on a busy machine.
     """
 
-    def now() -> dict[str, int]:
-        return {thread: switches for pid in pids for thread, switches in switches_by_thread(pid).items()}
+    def schedule(policy: int, priority: int) -> bool:
+        try:
+            for thread in threads_of(pids):
+                with suppress(ProcessLookupError):
+                    os.sched_setscheduler(int(thread.name), policy, os.sched_param(priority))
+        except PermissionError:
+            return False
+        return True
 
+    try:
+        yield schedule(os.SCHED_RR, 1)
+    finally:
+        schedule(os.SCHED_OTHER, 0)
+
+
+async def require_few_switches(call: Callable[[int], Awaitable[object]], switches_max: int, *pids: int) -> None:
+    """Make calls one at a time, until nearly all of a series of consecutive calls stay within a number of switches.
+
+    Not all can: a heartbeat adds to the count of some, and a channel makes its first calls by gRPC.
+    """
     counts: list[int] = []
-    before = now()
-    while sum(0 < count <= switches_max for count in counts) < QUIET_CALLS:
-        assert len(counts) < CALLS_MAX, f"the fewest switches of a call: {sorted(counts)[:50]}"
-        await call(len(counts))
-        after = now()
-        counts.append(sum(switches - before.get(thread, 0) for thread, switches in after.items()))
-        before = after
-    print("switches of each call:", sorted(counts))
+    with ahead_of_other_programs(pids) as is_ahead:
+        before = switches_by_thread(pids)
+        while len(counts) < CALLS_MAX:
+            await call(len(counts))
+            after = switches_by_thread(pids)
+            counts.append(sum(switches - before.get(thread, 0) for thread, switches in after.items()))
+            before = after
+            cheap = sum(0 < count <= switches_max for count in counts[-SERIES_CALLS:])
+            if len(counts) >= SERIES_CALLS and cheap >= CHEAP_CALLS_MIN:
+                break
+    print("switches of each call:", counts)
+    if cheap < CHEAP_CALLS_MIN and not is_ahead and os.getloadavg()[0] > len(os.sched_getaffinity(0)):
+        pytest.skip("the machine is too busy to count switches without real-time priority")
+    assert cheap >= CHEAP_CALLS_MIN, f"too many calls took more than {switches_max} switches"
 
 
 @pytest.fixture(scope="module")
