@@ -330,3 +330,16 @@ async def test_fsspec_moves_a_file_over_one_on_another_mount_point(served: Clust
         await files.write_bytes(f"{trip.target}/f", b"earlier", recursive=True, write_type="CACHE_THROUGH")
         await fs._mv(f"{trip.source}/f", f"{trip.target}/f")
     assert (trip.stored_copy.read_bytes(), trip.stored.exists()) == (b"old", False)
+
+
+@pytest.mark.parametrize("folder", ["/archive", ""], ids=["to another mount point", "within one"])
+async def test_fsspec_moves_a_file_that_was_never_listed(served: Cluster, tmp_path: Path, folder: str) -> None:
+    """A rename does not load its source, so the first attempt learns nothing about the target."""
+    name = tmp_path.name
+    (served.ufs / f"{name}.new").write_bytes(b"new")
+    fs = AlluxioFileSystem(properties=served.client, asynchronous=True, skip_instance_cache=True)
+    async with await fs.client() as files:
+        await files.write_bytes(f"{folder}/{name}", b"earlier", write_type="CACHE_THROUGH")
+        await fs._mv([f"/{name}.new"], [f"{folder}/{name}"])
+        assert await files.read_bytes(f"{folder}/{name}") == b"new"
+    assert not (served.ufs / f"{name}.new").exists()

@@ -400,7 +400,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _mv_file(self, path1: str, path2: str) -> None:
         client = await self.client()
         try:
-            await client.rename(path1, path2)
+            await self._load_and_rename(path1, path2)
         except AlreadyExists:
             if await self._isdir(path1) or await self._isdir(path2):
                 raise
@@ -410,6 +410,12 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             if not await is_other_mount(client, path1, path2):
                 raise
             await Mover(client, None, CHUNK_BYTES, overwrite=True).move(path1, path2)
+
+    async def _load_and_rename(self, path1: str, path2: str) -> None:
+        """Rename, also if the source is not loaded from the under storage yet, or the target's parent is missing."""
+        client = await self.client()
+        try:
+            await client.rename(path1, path2)
         except NotFound:
             if not await self._exists(path1):
                 raise
