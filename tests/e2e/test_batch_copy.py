@@ -18,10 +18,11 @@ from pyalluxio.client.copy.copying import copy_permissions
 from pyalluxio.client.copy.file_copy import ClusterFile
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.path_calls import PathCalls
-from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, Status
+from pyalluxio.errors import AlluxioError, InvalidPath, NotFound, PermissionDenied, Status
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster
+from tests.s3_server import S3Server
 
 pytestmark = pytest.mark.e2e
 
@@ -343,3 +344,19 @@ async def test_fsspec_moves_a_file_that_was_never_listed(served: Cluster, tmp_pa
         await fs._mv([f"/{name}.new"], [f"{folder}/{name}"])
         assert await files.read_bytes(f"{folder}/{name}") == b"new"
     assert not (served.ufs / f"{name}.new").exists()
+
+
+async def test_fsspec_does_not_move_an_object_onto_itself(served: Cluster, s3: S3Server) -> None:
+    """The bucket is mounted with two schemes. The copy would have the ETag of its source, and be deleted with it."""
+    bucket = s3.new_bucket()
+    s3.put(bucket, "only", b"copy")
+    fs = AlluxioFileSystem(properties=served.client, asynchronous=True, skip_instance_cache=True)
+    async with await fs.client() as files:
+        for scheme in ("s3", "s3a"):
+            await files.mount(f"/{scheme}", f"{scheme}://{bucket}/", properties=s3.options)
+            await files.get_status(f"/{scheme}/only")
+        with pytest.raises(InvalidPath, match="the only copy would be deleted"):
+            await fs._mv("/s3/only", "/s3a/only")
+        assert s3.keys(bucket) == ["only"]
+        await fs._mv("/s3/only", "/s3a/other")
+    assert s3.keys(bucket) == ["other"]

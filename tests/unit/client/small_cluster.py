@@ -345,7 +345,8 @@ class SmallMaster:
 
     async def get_mount_table(self, request: Any, call: Any) -> Any:
         self._enter("GetMountTable")
-        points = {path: pb.MountPointInfo(ufsUri=uri) for path, uri in self.names.mounts.items()}
+        mounts = {"/": "/ufs/root", **self.names.mounts}
+        points = {path: pb.MountPointInfo(ufsUri=uri) for path, uri in mounts.items()}
         return pb.GetMountTablePResponse(mountPoints=points)
 
     async def rename(self, request: Any, call: Any) -> Any:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -31,9 +31,10 @@ from pyalluxio.errors import (
     from_status,
     raise_all,
 )
+from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_info import FileInfo
+    from pyalluxio.client.file_info import FileInfo, MountPoint
     from pyalluxio.client.path_calls import PathCalls
 
 
@@ -46,11 +47,16 @@ async def is_other_mount(fs: PathCalls, source: str, target: str) -> bool:
     inside = next((mount for mount in mounts if paths.has_prefix(mount, source)), None)
     if inside is not None:
         raise InvalidPath(f"{source} cannot be moved: {inside} is a mount point. Unmount it first.")
+    return _mount_of(mounts, source) != _mount_of(mounts, target)
 
-    def mount_of(path: str) -> str:
-        return max((mount for mount in mounts if paths.has_prefix(path, mount)), key=len, default=paths.ROOT)
 
-    return mount_of(source) != mount_of(target)
+def _mount_of(mounts: Iterable[str], path: str) -> str:
+    return max((mount for mount in mounts if paths.has_prefix(path, mount)), key=len, default=paths.ROOT)
+
+
+def _stored(mounts: Mapping[str, MountPoint], path: str) -> StoredPath:
+    mount = mounts[_mount_of(mounts, path)]
+    return StoredPath(path, f"{mount.ufs_uri.rstrip('/')}/{paths.relative(path, mount.path)}", mount.properties)
 
 
 # --- files ----------------------------------------------------------------------------------------------------------
@@ -204,9 +210,12 @@ class Mover(Copier):
     async def move(self, source: str, target: str) -> None:
         """Move a path to one that does not exist; with `overwrite`, a file may replace a file.
 
-        Raises:   FileAlreadyExists: the target.  The errors of copies: then the source is whole.  The errors of
-                  `check_deletable` and `finish_directories`: everything else was moved.
+        Raises:   FileAlreadyExists: the target.  InvalidPath: both are the same in the under storage.  The errors of
+                  copies: then the source is whole.  The errors of `check_deletable` and `finish_directories`:
+                  everything else was moved.
         """
+        mounts = await self.fs.mount_table(check_ufs=False)
+        refuse_move_to_alias(_stored(mounts, source), _stored(mounts, target))
         top = await self.fs.get_status(source)
         if (top.is_directory or not self.overwrite) and await self.fs.exists(target):
             raise FileAlreadyExists(f"Cannot move {source} to {target}, which exists already.")

@@ -10,9 +10,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.mount_table import split_uri, uri_is_below
-
-ENDPOINT = "alluxio.underfs.s3.endpoint"
+from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
 
 
 def check_request(request: JobRequest) -> None:
@@ -43,11 +41,8 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
         inside = [mount.path for mount in (context.mounts.mount_of(source), *context.mounts.below(source))]
         if mount := next((path for path in inside if paths.has_prefix(path, source)), None):
             raise InvalidPath(f"{source} cannot be moved: {mount} is a mount point. Unmount it first.")
-        if _may_be_same(context, source, target):
-            raise InvalidPath(
-                f"{source} cannot be moved to {target}: both seem to be the same folder of the storage, mounted with "
-                "different schemes, and the only copy would be deleted."
-            )
+        if context.mounts.mount_of(source).mount_id != context.mounts.mount_of(target).mount_id:
+            refuse_move_to_alias(_stored(context, source), _stored(context, target))
     place = lookup(context.tx, target)
     checks.check_parent_permission(context, place, WRITE)
     checks.check_writable_mount(context, target)
@@ -62,13 +57,6 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
         raise already_exists(target)
 
 
-def _may_be_same(context: ReadContext, source: str, target: str) -> bool:
-    """Return whether the same objects may be at both paths, since `s3://bucket` is mounted as `s3a://bucket`, too."""
-    (one, mount), (other, other_mount) = (context.mounts.resolve(path) for path in (source, target))
-    (head, path), (other_head, other_path) = split_uri(one), split_uri(other)
-    return (
-        mount.mount_id != other_mount.mount_id
-        and head.partition("://")[2] == other_head.partition("://")[2] != ""
-        and dict(mount.properties).get(ENDPOINT) == dict(other_mount.properties).get(ENDPOINT)
-        and (uri_is_below(path, other_path) or uri_is_below(other_path, path))
-    )
+def _stored(context: ReadContext, path: str) -> StoredPath:
+    uri, mount = context.mounts.resolve(path)
+    return StoredPath(path, uri, dict(mount.properties))
