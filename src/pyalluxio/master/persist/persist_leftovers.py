@@ -20,6 +20,7 @@ from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.state.tx import INODES, TO_BE_PERSISTED
+from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs import Ufs, UfsStatus
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, file_id_of, persist_path
 
@@ -49,7 +50,8 @@ class Leftovers:
 
     async def run(self, look: asyncio.Event) -> None:
         """Check soon, then periodically and when `look` is set, until cancelled or no longer leading."""
-        pause_s, away_s = FIRST_AFTER_S, 0.0
+        retries = RetryPolicy.endless(SOON_S * 1000, INTERVAL_S * 1000).without_jitter()
+        pause_s, failures = FIRST_AFTER_S, 0
         try:
             while True:
                 try:
@@ -63,8 +65,10 @@ class Leftovers:
                 look.clear()
                 is_some_left = await self.remove()
                 # Each failed check of a storage is logged, so the pauses double.
-                away_s = min(max(SOON_S, 2 * away_s), INTERVAL_S) if self._has_failed else 0.0
-                pause_s = SOON_S if is_some_left else away_s or INTERVAL_S
+                failures = failures + 1 if self._has_failed else 0
+                pause_s = retries.pause_s(failures) if failures else INTERVAL_S
+                if is_some_left:
+                    pause_s = SOON_S
         except NotLeader:
             return
 
