@@ -232,7 +232,7 @@ class ServerContexts:
         context = _server_context(self._tls)
         if self._is_http2:
             context.set_alpn_protocols(["h2"])
-            # A client that keeps resuming its session would never show its certificate again.
+            # A client that keeps resuming its session of TLS 1.3 would never show its certificate again.
             context.num_tickets = 0
             # HTTP/2 forbids renegotiation and the other ciphers of TLS 1.2.
             context.options |= ssl.OP_NO_RENEGOTIATION
