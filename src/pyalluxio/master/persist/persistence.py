@@ -467,8 +467,7 @@ class Persistence:
             return
         try:
             planned = Planned(None, (path,), Operation(_plan_publishing, _run_publishing), file_id)
-            done, results = await self._master.write_planned(planned)
-            failure: StepResult | None = results.by_path.get(path)
+            done, path, failure = await self._master.write_planned(planned)
         except NotLeader:
             raise
         except FileDoesNotExist:
@@ -518,8 +517,11 @@ def _plan_publishing(context: ReadContext, file_id: int) -> tuple[UfsStep, ...]:
     return persist_done.plan(context, file_id, persist_done.temp_path(context, inode))
 
 
-def _run_publishing(context: OpContext, file_id: int, results: UfsResults) -> tuple[bool, UfsResults]:
-    return persist_done.run(context, file_id, results), results
+def _run_publishing(context: OpContext, file_id: int, results: UfsResults) -> tuple[bool, str, StepResult | None]:
+    """Return whether the file was published, its path, and the result there: it may have been renamed meanwhile."""
+    inode = context.tx.get(INODES, file_id)
+    path = "" if inode is None else inode_tree.path_of(context.tx, inode)
+    return persist_done.run(context, file_id, results), path, results.by_path.get(path)
 
 
 def _log_mistake(task: asyncio.Task[None]) -> None:
