@@ -32,7 +32,7 @@ from pyalluxio.master.commit.path_locks import PathLock, PathLocks
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
 from pyalluxio.master.ops import intents
 from pyalluxio.master.ops.intents import Intent
-from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.ops.ufs_steps import Interrupted, StalePlan
 
 log = logging.getLogger(__name__)
 
@@ -171,7 +171,7 @@ class WholeChanges:
             return
         if not fence.holds():
             return  # the intent in the journal is up to the next leadership, this member's or another one's
-        if not isinstance(error, asyncio.CancelledError | NotLeader):
+        if not isinstance(error, asyncio.CancelledError | NotLeader | Interrupted):
             try:
                 await self._end(whole, lock, fence)
                 return

@@ -264,11 +264,8 @@ class UnderStorages:
                 await ufs.delete_file(step.new_ufs_path)
             elif step.is_target_free and source is not None and not source.is_directory:
                 await _check_free(ufs, step, source)
-            if step.is_directory:
-                await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm)
-            else:
-                await ufs.rename_file(step.ufs_path, step.new_ufs_path)
-        except (FailedPrecondition, FileAlreadyExists, NotLeader, steps.DirectoryVanished):
+            await _move(ufs, step, fence)
+        except (FailedPrecondition, FileAlreadyExists, NotLeader, steps.DirectoryVanished, steps.Interrupted):
             raise
         except AlluxioError as error:
             raise Unknown(
@@ -335,6 +332,22 @@ def _adopted(ufs: Ufs, status: UfsStatus) -> StepResult:
         last_modified_ms=status.last_modified_ms,
         xattr=status.xattr or None,
     )
+
+
+async def _move(ufs: Ufs, step: steps.Rename, fence: Fence) -> None:
+    """Rename in the storage. A bucket copies and then deletes, so its failure may leave any part of that done."""
+    try:
+        if step.is_directory:
+            await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm)
+        else:
+            await ufs.rename_file(step.ufs_path, step.new_ufs_path)
+    except UfsError as error:
+        if not ufs.is_object_store:
+            raise
+        raise steps.Interrupted(
+            f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error} The master "
+            "completes the rename if the storage answers again soon."
+        ) from error
 
 
 async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence) -> bool:

@@ -243,6 +243,10 @@ class DirectoryVanished(Unknown):
     """
 
 
+class Interrupted(Unavailable):
+    """The under storage failed in the middle of a step. The intent stays, and the leader completes the operation."""
+
+
 class StalePlan(Unavailable):
     """The namespace changed between plan and run, despite the locks: plan again."""
 
