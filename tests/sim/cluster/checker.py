@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
+from pyalluxio.master.ops.write_through import published
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import INODES
@@ -32,7 +33,22 @@ ONLY_COPY = "check: the only copy of a block stays"
 OLDER_STAYS = "check: an object is only deleted with its file"
 MOVED_FIRST = "check: a moved file is at its target before its source is deleted"
 TRULY_LOST = "check: a file is only LOST with its worker"
-CHECKS = (WHOLE_VERSION, TRUE_ABSENCE, EXCLUSIVE, REPLACED_ONCE, SURVIVES, ONLY_COPY, OLDER_STAYS, MOVED_FIRST)
+HAS_METADATA = "check: an object that the cluster stores has its metadata"
+CHECKS = (
+    HAS_METADATA,
+    TRULY_LOST,
+    WHOLE_VERSION,
+    TRUE_ABSENCE,
+    EXCLUSIVE,
+    REPLACED_ONCE,
+    SURVIVES,
+    ONLY_COPY,
+    OLDER_STAYS,
+    MOVED_FIRST,
+)
+# A limit that docs/architecture.md states: the leader cannot always tell such an object from another program's. Runs
+# report it, and do not fail.
+UNREPORTED_OBJECT = "an object is loaded without its metadata if its worker could not report that it is stored"
 CACHE_ONLY = ("MUST_CACHE", "TRY_CACHE")
 
 # The offset, the number of bytes that were requested (None: all), and those that were returned.
@@ -63,6 +79,7 @@ class DataChecker:
         self._held: dict[str, bytes | None] = {}  # by path, what it had after the last step
         self._objects: dict[str, bytes | None] = {}
         self._lost_ids: set[int] = set()
+        self._unreported: dict[str, int] = {}  # by key: the file whose object is stored, and not yet in the journal
 
     def inode(self, path: str) -> Inode | None:
         return self.inodes.get(path)
@@ -70,10 +87,40 @@ class DataChecker:
     def committed(self, store: SimStore) -> None:
         view = store.read()
         before, self.inodes = self.inodes, {path_of(view, inode): inode for _, inode in view.scan(INODES)}
+        known_ids = {inode.id for inode in before.values()}
+        reported_ids = {inode.id for inode in self.inodes.values() if inode.completed or published(inode)}
+        self._unreported = {key: file_id for key, file_id in self._unreported.items() if file_id not in reported_ids}
         for path in sorted(before.keys() | self.inodes.keys()):
             if (state := _state(self.inodes.get(path))) != _state(before.get(path)):
                 self._cluster.trace("master", f"{path}: {state}")
                 self.is_due = True
+                if path in PATHS and path in self.inodes and self.inodes[path].id not in known_ids:
+                    self._check_new_file(path, before.get(path))
+
+    def object_changed(self, key: str) -> None:
+        self.is_due = True
+        self._unreported.pop(key, None)
+        for path, inode in self.inodes.items():
+            if key_of(path) == key and not inode.completed and inode.persistence_state == PERSISTED:
+                self._unreported[key] = inode.id
+
+    def _check_new_file(self, path: str, before: Inode | None) -> None:
+        """A file that is complete and persisted from its start was loaded from the bucket, without its attributes."""
+        self._cluster.count(HAS_METADATA)
+        inode, key = self.inodes[path], key_of(path)
+        if not inode.completed or inode.persistence_state != PERSISTED:
+            return
+        if key in self._unreported:
+            self._cluster.known_faults.add(UNREPORTED_OBJECT)
+            return
+        is_reverted = before is not None and before.persistence_state == LOST
+        stored = Content(self._cluster.bucket.content(key), True)
+        is_foreign = any(
+            each.kind == "foreign" and (each.path == path or each.content == stored)
+            for changes in self._history.changes.values()
+            for each in changes
+        )
+        check(is_reverted or is_foreign, f"the cluster has stored {path} without its metadata, and loads it now")
 
     # --- answers -----------------------------------------------------------------------------------------------------
 

@@ -95,8 +95,7 @@ class Cluster(World):
         self.clients: list[Client] = []
         self.idle_tasks: Counter[str] = Counter()
         self.last_path = ""
-        self.terms_of_objects: dict[str, int] = {}  # by key: the leader's term when the object last changed
-        self.known_faults: set[str] = set()  # those of `leaks.py` that this run has met
+        self.known_faults: set[str] = set()  # the known ones that this run has met; they do not fail it
         self.peers = tuple(peer_of(number) for number in range(1, rng.choice([1, 1, 1, 3]) + 1))
         self.block_bytes = rng.choice([128 << 10, 300_000, 1 << 20])
         self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in OPERATIONS.items()}
@@ -130,10 +129,6 @@ class Cluster(World):
     def serving_master(self) -> Master | None:
         masters = (member.master.real for member in self.members.values() if member.is_alive)
         return next((master for master in masters if master.is_serving), None)
-
-    def term(self) -> int:
-        leader = self.leader()
-        return 0 if leader is None else leader.node.core.term
 
     def add_client(self) -> None:
         """Start a client, on a host of its own or on that of a worker."""
@@ -175,8 +170,7 @@ class Cluster(World):
 
     def object_changed(self, key: str) -> None:
         self.faults.object_changed(key)
-        self.terms_of_objects[key] = self.term()
-        self.data_changed()
+        self.data_checker.object_changed(key)
 
     def _after_step(self) -> None:
         if self.data_checker.is_due and self.failure is None:
@@ -240,6 +234,8 @@ class Cluster(World):
         self.trace("cluster", f"{len(self.peers)} masters, {len(self.workers)} workers, faults: {self.faults.kinds}")
         await self._until_none(leaks.unavailable, "the cluster does not start")
         await self._as_admin(self._prepare)
+        for server in (*self.members.values(), *self.workers.values()):
+            self.idle_tasks |= leaks.tasks_of(server.process)
 
     async def _make_trouble(self) -> None:
         """Let clients work while faults strike. A scripted test overrides this."""
@@ -255,6 +251,7 @@ class Cluster(World):
 
     async def _settle(self) -> None:
         self.is_calm = True
+        await self.faults.until_over()
         self.faults.resolve_conflicts()
         await self._until_none(leaks.unfinished_work, "the cluster does not settle")
         await self._as_admin(self._read_everything)
@@ -291,9 +288,6 @@ class Cluster(World):
             await admin.fs.create_directory(directory)
         for path in admin.rng.sample(PATHS, 3):
             await admin.write_whole(path, "CACHE_THROUGH")
-        for process in self.processes:
-            if process is not admin.process:
-                self.idle_tasks |= leaks.tasks_of(process)
 
     async def _read_everything(self, admin: Client) -> None:
         """Read every file, and delete those that dead writers and lost disks have left, as a user would."""

@@ -62,6 +62,7 @@ class Faults:
         self.may_have_lost_a_worker = False  # one was silent for so long that masters may give it up
         self._ambushes: list[tuple[int, Callable[[str, SimCall], None]]] = []  # with the messages that may pass first
         self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
+        self._over_s = 0.0
         cluster.rpc.on_send = self._on_send
 
     async def run(self) -> None:
@@ -78,6 +79,10 @@ class Faults:
         self._ambushes.clear()
         self._cluster.network.weather.clear()
 
+    async def until_over(self) -> None:
+        """Wait until the last fault has ended, and masters have noticed that their disks have space."""
+        await asyncio.sleep(self._over_s + 2.0 - self._cluster.now_s)
+
     def _for_a_while(self, what: str, owner: object, name: str, value: object, usual: object) -> None:
         seconds = self._duration_s()
         self._cluster.trace("fault", f"{what} for {seconds:.2f} s")
@@ -85,7 +90,9 @@ class Faults:
         self._cluster.after(seconds, setattr, owner, name, usual)
 
     def _duration_s(self) -> float:
-        return self._rng.random() * self._rng.choice([0.3, 1.5, 4.0])
+        seconds = self._rng.random() * self._rng.choice([0.3, 1.5, 4.0])
+        self._over_s = max(self._over_s, self._cluster.now_s + seconds)
+        return seconds
 
     def _living(self) -> list[Process]:
         return [process for process in self._cluster.processes if process.is_alive and process.name != "admin"]

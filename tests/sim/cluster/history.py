@@ -72,6 +72,10 @@ class History:
         change.end_s, change.outcome = self._now_s(), outcome
         self._changed()
 
+    def is_disturbed(self, change: Change) -> bool:
+        """Return whether another program has changed a path in the bucket since a change of it began."""
+        return any(each.kind == "foreign" and each.begin_s >= change.begin_s for each in self.changes[change.path])
+
     def candidates(self, path: str, begin_s: float, end_s: float) -> list[Change]:
         """Return the changes whose content a path may have at some instant of an interval."""
         changes = self.changes[path]

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 # Between two servers: for calls, for reports, and for blocks.
 CONNECTIONS_MAX = 4
 # A leak that the product has, and that `test_cluster.py` shows by a script. Runs report it, and do not fail. Clusters
-# that share a bucket give their overflowed blocks the same names, so a new leader only claims those that have a file.
-ORPHANED_BLOCK = "an overflowed block stays in the bucket if its file is deleted while the leader changes"
+# that share a bucket give their overflowed blocks the same names, so a leader only claims those that have a file.
+ORPHANED_BLOCK = "an overflowed block stays in the bucket if its file is deleted before the leader knows of it"
 
 
 def unavailable(cluster: Cluster) -> Iterator[str]:
@@ -45,7 +45,9 @@ def unfinished_work(cluster: Cluster) -> Iterator[str]:
         return
     with master.committed_state() as state:
         yield from (f"the intent {key} is not carried out" for key, _ in state.scan(INTENTS))
-        yield from (f"file {file_id} is being published" for file_id, _ in state.scan(PUBLISHING))
+        # A file whose blocks are lost keeps this mark until it is deleted.
+        waiting_ids = {inode.id for inode in checker.inodes.values() if not checker.missing_blocks(inode)}
+        yield from (f"file {id_} is being published" for id_, _ in state.scan(PUBLISHING) if id_ in waiting_ids)
     for path, inode in checker.inodes.items():
         if paths.is_temporary(path):
             if inode.persistence_state != LOST:  # a lost version is kept for a week
@@ -108,12 +110,12 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
 
 
 def _is_orphaned_block(cluster: Cluster, key: str) -> bool:
-    """Return whether an object is an overflowed block from an earlier leadership, whose file is deleted."""
+    """Return whether an object is an overflowed block that has no file, and that the leader does not know."""
     master, name = cluster.serving_master(), key.rpartition("/")[2]
     if master is None or not name.isdigit() or key != overflow_path(key.partition("/")[0], int(name)):
         return False
     has_file = any(int(name) in inode.block_ids for inode in cluster.data_checker.inodes.values())
-    return not has_file and int(name) not in master.overflowed and cluster.terms_of_objects[key] != cluster.term()
+    return not has_file and int(name) not in master.overflowed
 
 
 def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:

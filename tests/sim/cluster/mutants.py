@@ -22,8 +22,10 @@ from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.streamed import _Replica
 from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.master.commit.whole_changes import WholeChanges
 from pyalluxio.master.ops import lost_files, older_version, rename
 from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
 from pyalluxio.worker.disk import local_blocks
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.disk.local_blocks import BlockReader, LocalBlocks
@@ -159,25 +161,10 @@ def older_version_deleted_early() -> list[Change]:
     return [(older_version, "kept_for", lambda replaced, new: "")]
 
 
-@mutant(f"{BROKEN_PROMISE}|{WRONG_READ}|{ONLY_COPY}", "remove_bucket")
-def failed_upload_acknowledged() -> list[Change]:
-    """An upload counts as stored although its last request has failed."""
-    real = ObjectUfs.create
-
-    async def create(self: ObjectUfs, *arguments: Any, **options: Any) -> Any:
-        writer = await real(self, *arguments, **options)
-        close = writer.close
-
-        async def close_quietly(**options: Any) -> str | None:
-            try:
-                return await close(**options)
-            except Unavailable:
-                return None
-
-        writer.close = close_quietly  # type: ignore[method-assign]
-        return writer
-
-    return [(ObjectUfs, "create", create)]
+@mutant("without its metadata|is persisted and has|does not find", "ambush_process", "kill_some_master")
+def intent_not_completed() -> list[Change]:
+    """A new leader drops the changes that its predecessor has begun in the bucket."""
+    return [(WholeChanges, "_resume", WholeChanges._forget)]
 
 
 @mutant(f"does not find|{BROKEN_PROMISE}|{WRONG_READ}", "remove_bucket")
@@ -244,6 +231,19 @@ def failed_commit_ignored() -> list[Change]:
             await real(self)
 
     return [(_Replica, "commit", commit)]
+
+
+@mutant(BROKEN_PROMISE)
+def written_through_in_background() -> list[Change]:
+    """A CACHE_THROUGH file is acknowledged while it is only cached, and is persisted later."""
+    real = AsyncFileWriter.create
+
+    async def create(context: Any, path: str, creating: Any, options: Any, **more: Any) -> AsyncFileWriter:
+        if options.write_type == "CACHE_THROUGH":
+            creating.writeType, options = ASYNC_THROUGH, options._replace(write_type="ASYNC_THROUGH")
+        return await real(context, path, creating, options, **more)
+
+    return [(AsyncFileWriter, "create", staticmethod(create))]
 
 
 @mutant(f"is not stored at|{BROKEN_PROMISE}")

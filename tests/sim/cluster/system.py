@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
+from inspect import getattr_static
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -42,7 +43,10 @@ Change = tuple[Any, str, Any]  # an object, the name of an attribute, and its va
 @contextmanager
 def changed(*changes: Change) -> Iterator[None]:
     """Set attributes that exist, and restore them afterwards."""
-    before = [(owner, name, getattr(owner, name)) for owner, name, _ in changes]
+    before = [
+        (owner, name, (getattr_static if isinstance(owner, type) else getattr)(owner, name))
+        for owner, name, _ in changes
+    ]
     try:
         for owner, name, value in changes:
             setattr(owner, name, value)

@@ -23,7 +23,7 @@ from tests.sim.checker import Violation
 from tests.sim.cluster import leaks
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
-from tests.sim.cluster.workload import OPERATIONS, Client
+from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 
 FIXED = 150 if IS_FULL else 24
 EXTRA_MAX = 100
@@ -124,3 +124,39 @@ def test_the_known_leak_of_overflowed_blocks_is_still_there() -> None:
     cluster = _DeletionBeforeFailover(1)
     cluster.run()
     assert cluster.known_faults == {leaks.ORPHANED_BLOCK}
+
+
+class _OutageInRename(Cluster):
+    """The bucket copies an object to the target of a rename, and is then away, so that the reply is lost."""
+
+    def __init__(self, source: str, target: str) -> None:
+        super().__init__(1)
+        self._source, self._target = source, target
+        self._awaited_key = ""
+
+    async def _prepare(self, admin: Client) -> None:
+        await admin.write_whole("/b/0", "CACHE_THROUGH")
+
+    async def _make_trouble(self) -> None:
+        await self._as_admin(self._rename)
+
+    async def _rename(self, admin: Client) -> None:
+        moved = "/b/0".replace(self._source, self._target)
+        self._awaited_key = key_of(moved)
+        with admin.making(*admin.begin_transfer("/b/0", moved)):
+            await admin.fs.rename(self._source, self._target)
+
+    def object_changed(self, key: str) -> None:
+        super().object_changed(key)
+        if key == self._awaited_key:
+            self._awaited_key, self.bucket.is_away = "", True
+            self.after(3.0, setattr, self.bucket, "is_away", False)
+
+
+@pytest.mark.parametrize(("source", "target"), [("/b/0", "/b/1"), ("/b", "/c")])
+def test_a_rename_that_the_bucket_interrupts_is_completed(source: str, target: str) -> None:
+    """Left half done, its object would count as another program's, and keep the target from ever being persisted."""
+    cluster = _OutageInRename(source, target)
+    cluster.run()
+    assert cluster.checker.seen["fault: reply of the bucket lost"]
+    assert cluster.bucket.content(key_of("/b/0")) is None

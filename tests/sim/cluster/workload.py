@@ -124,11 +124,14 @@ class Client:
     # --- changes -----------------------------------------------------------------------------------------------------
 
     @contextmanager
-    def _making(self, *changes: Change, refusals: tuple[type[Exception], ...] = ()) -> Iterator[None]:
+    def making(self, *changes: Change, refusals: tuple[type[Exception], ...] = ()) -> Iterator[None]:
         """Record how an operation ends. After one of `refusals`, it must not have changed anything."""
         try:
             yield
         except refusals:
+            # A rename that a new leader resumes is refused half-way if another program has changed its source.
+            if any(self._history.is_disturbed(change) for change in changes if change.target):
+                raise
             for change in changes:
                 self._history.end(change, Outcome.REFUSED)
             raise
@@ -152,7 +155,7 @@ class Client:
         options = self._options() | {"overwrite": bool(write_type) or self.rng.random() < 0.8}
         options["write_type"] = write_type or options["write_type"]
         change, exists = self._begin_write(path, data, options), self._checker.inode(path) is not None
-        with self._making(change, refusals=() if options["overwrite"] else (AlreadyExists,)):
+        with self.making(change, refusals=() if options["overwrite"] else (AlreadyExists,)):
             await self.fs.write_bytes(path, data, **options)
         self._written(change, options, "whole", has_replaced=exists)
 
@@ -162,7 +165,7 @@ class Client:
         if self.rng.random() < 0.3:
             options["length_bytes"] = len(data)
         change, exists = self._begin_write(path, data, options), self._checker.inode(path) is not None
-        with self._making(change, refusals=() if options["overwrite"] else (AlreadyExists,)):
+        with self.making(change, refusals=() if options["overwrite"] else (AlreadyExists,)):
             async with await self.fs.create_file(path, **options) as file:
                 await self._send(file, data)
         self._written(change, options, "streamed", has_replaced=exists)
@@ -198,7 +201,7 @@ class Client:
         options = self._options() | {"if_file_id": file_id}
         await self._pause()
         try:
-            with self._making(self._begin_write(path, data, options), refusals=(Aborted,)):
+            with self.making(self._begin_write(path, data, options), refusals=(Aborted,)):
                 if self.rng.random() < 0.5:
                     await self.fs.write_bytes(path, data, **options)
                 else:
@@ -214,11 +217,11 @@ class Client:
         self._cluster.trace(self.name, f"deletes {path}")
         last_stored = None if unchecked else self._checker.hidden_by_lost_file(path)
         change = self._history.begin(path, "delete", ABSENT)
-        with self._making(change, refusals=(NotFound,)):
+        with self.making(change, refusals=(NotFound,)):
             await self.fs.delete(path, unchecked=unchecked)
         self._checker.deleted(change, last_stored)
 
-    def _begin_transfer(self, source: str, target: str, is_stored: bool | None = None) -> tuple[Change, Change]:
+    def begin_transfer(self, source: str, target: str, is_stored: bool | None = None) -> tuple[Change, Change]:
         self._cluster.trace(self.name, f"{self.doing} {source} to {target}")
         return (
             self._history.begin(source, self.doing, ABSENT, target=target),
@@ -228,7 +231,7 @@ class Client:
     async def rename(self) -> None:
         source = self._path(NEAR, exists=True)
         target = self._path(tuple(path for path in NEAR if path != source), exists=False)
-        with self._making(*self._begin_transfer(source, target), refusals=(NotFound, AlreadyExists)):
+        with self.making(*self.begin_transfer(source, target), refusals=(NotFound, AlreadyExists)):
             await self.fs.rename(source, target)
 
     async def rename_directory(self) -> None:
@@ -237,10 +240,10 @@ class Client:
         names = [paths.name(path) for path in PATHS if paths.parent(path) == source]
         if self._checker.inode(target) and self.rng.random() < 0.7:
             self._cluster.trace(self.name, f"deletes {target}")
-            with self._making(*(self._history.begin(f"{target}/{name}", "delete", ABSENT) for name in names)):
+            with self.making(*(self._history.begin(f"{target}/{name}", "delete", ABSENT) for name in names)):
                 await self.fs.delete(target, recursive=True)
-        changes = [each for name in names for each in self._begin_transfer(f"{source}/{name}", f"{target}/{name}")]
-        with self._making(*changes, refusals=(NotFound, AlreadyExists)):
+        changes = [each for name in names for each in self.begin_transfer(f"{source}/{name}", f"{target}/{name}")]
+        with self.making(*changes, refusals=(NotFound, AlreadyExists)):
             await self.fs.rename(source, target)
 
     async def copy(self) -> None:
@@ -248,14 +251,14 @@ class Client:
         target = self._path(tuple(path for path in PATHS if path != source))
         self._cluster.trace(self.name, f"copies {source} to {target} as {self._write_type}")
         is_stored = self._write_type in STORED_TYPES
-        with self._making(self._history.begin(target, self._write_type, source=source, is_stored=is_stored)):
+        with self.making(self._history.begin(target, self._write_type, source=source, is_stored=is_stored)):
             await self.fs.copy(source, target, overwrite=True)
 
     async def move(self) -> None:
         """Move a file to the other mount, as `fs mv` does."""
         source = self._path(exists=True)
         target = self._path(NEAR if source in FAR else FAR, exists=False)
-        with self._making(*self._begin_transfer(source, target, is_stored=True)):
+        with self.making(*self.begin_transfer(source, target, is_stored=True)):
             await Mover(self.fs, 1).move(source, target)
 
     async def free(self) -> None:
