@@ -67,6 +67,7 @@ class UfsContract:
 
     refuses = ""
     has_parts = True
+    predicts_hashes = False
     has_modes = True
     knows_space = True
 
@@ -148,7 +149,9 @@ class UfsContract:
             writer = await store.create(f"{root}/{name}")
             await writer.write(b"o" * size)
             if name == "free":
+                expected_hash = await writer.expected_hash()
                 content_hash = await writer.close(only_new=True)
+                assert expected_hash == (content_hash if self.predicts_hashes else None)
                 continue
             await put(store, f"{root}/taken", b"theirs")
             with pytest.raises(AlreadyExists):
@@ -413,6 +416,7 @@ class TestMemoryUfs(UfsContract):
 
 
 class TestS3Ufs(UfsContract):
+    predicts_hashes = True
     refuses = "\n"
     has_modes = False
     knows_space = False
@@ -553,6 +557,8 @@ async def test_a_service_with_another_order_is_listed_by_folder() -> None:
 
 
 class TestLocalUfs(UfsContract):
+    predicts_hashes = True
+
     @pytest.fixture
     def root(self, tmp_path: Path) -> str:
         return str(tmp_path)

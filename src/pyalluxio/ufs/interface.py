@@ -135,6 +135,10 @@ class UfsWriter(ABC):
     async def write(self, data: bytes | memoryview) -> None:
         """Append; the caller may reuse `data` after the call."""
 
+    async def expected_hash(self) -> str | None:
+        """Return the content hash that `close` will probably return, or None. Nothing more may be written."""
+        return None
+
     @abstractmethod
     async def close(self, *, only_new: bool = False) -> str | None:
         """Publish the file, replacing one of the same name, durably; return its content hash if the store has one.

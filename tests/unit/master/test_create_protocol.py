@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from pyalluxio.master.persist import publications
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
+from tests import memory_ufs
 from tests.unit.master.master_harness import CACHE_THROUGH, Disk, Harness
 from tests.unit.master.test_create_whole_file import identified
 from tests.unit.master.test_publications import BEGIN, DATA, END, is_waiting, publish, step
@@ -74,8 +77,8 @@ class Put:
             await cluster.blocks.commit_block(block, None)
         return cls(reply.fileInfo)
 
-    async def begin(self, cluster: Harness) -> None:
-        await step(cluster, BEGIN, self.info.ufsPath, **self.named, length=len(DATA))
+    async def begin(self, cluster: Harness, **announced: Any) -> None:
+        await step(cluster, BEGIN, self.info.ufsPath, **self.named, **{"length": len(DATA), **announced})
 
     async def end(self, cluster: Harness, **report: Any) -> None:
         await step(cluster, END, self.info.ufsPath, **self.named, **report)
@@ -114,10 +117,10 @@ async def test_a_leader_that_dies_leaves_no_object_without_its_attributes(writer
     disk.check()
 
 
-@pytest.mark.parametrize("length_bytes", [len(DATA), 0], ids=["known length", "stream"])
+@pytest.mark.parametrize("length_bytes", [len(DATA), None], ids=["known length", "stream"])
 @pytest.mark.parametrize("worker", ["dies", "loses the storage's reply"])
 async def test_an_object_that_no_worker_reports_is_deleted_with_its_file(
-    worker: str, length_bytes: int, monkeypatch: pytest.MonkeyPatch
+    worker: str, length_bytes: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The client got an error, and the object would appear after all, without its attributes."""
     disk = Disk()
@@ -150,14 +153,74 @@ async def test_the_object_of_another_program_stays_when_a_worker_fails(theirs: s
         assert "/data/d/f" in disk.ufs.paths()
 
 
-@pytest.mark.parametrize("length_bytes", [len(DATA), 0], ids=["known length", "stream"])
-async def test_only_a_file_of_known_length_waits_for_the_look_at_its_path(length_bytes: int) -> None:
+@pytest.fixture
+def md5_hashes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the storage content hashes that a worker can predict, like those of S3."""
+    monkeypatch.setattr(memory_ufs, "_content_hash", lambda node: md5_of(node.data))
+
+
+def md5_of(data: bytes) -> str:
+    return hashlib.md5(data, usedforsecurity=False).hexdigest()
+
+
+@pytest.mark.usefixtures("md5_hashes")
+@pytest.mark.parametrize("stored", ["ours", "theirs", "an equal older one"])
+async def test_an_announced_object_is_known_after_worker_and_leader_died_together(stored: str) -> None:
+    """Their host lost power. Deleting the incomplete file made its object appear, without its attributes."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        put = await Put.cached(cluster)
+        if stored == "an equal older one":
+            await publish(cluster, put.info)
+        await put.begin(cluster, contentHash=md5_of(DATA))
+        if stored != "an equal older one":
+            await publish(cluster, put.info, DATA if stored == "ours" else b"their")
+    async with disk.master() as cluster:
+        await cluster.delete("/d/f")
+        assert ("/data/d/f" in disk.ufs.paths()) == (stored != "ours")
+    disk.check()
+
+
+@pytest.mark.usefixtures("md5_hashes")
+@pytest.mark.parametrize("length_bytes", [len(DATA), None], ids=["known length", "stream"])
+@pytest.mark.parametrize("data", [DATA, b"their"])
+async def test_an_announced_hash_protects_another_object_of_that_length(data: bytes, length_bytes: int | None) -> None:
+    """Another program stores its version while the worker fails, and versions often have one length."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        put = await Put.cached(cluster, lengthBytes=length_bytes)
+        await put.begin(cluster, contentHash=md5_of(DATA))
+        await publish(cluster, put.info, data)
+        await put.end(cluster)
+        await put.give_up(cluster)
+        assert ("/data/d/f" in disk.ufs.paths()) == (data != DATA)
+
+
+@pytest.mark.parametrize("is_reported", [False, True])
+async def test_an_object_is_deleted_with_its_file_despite_a_wrong_prediction(
+    is_reported: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """In a bucket that encrypts with KMS, an ETag is not the MD5 that the worker has announced."""
+    as_status = memory_ufs._as_status
+    monkeypatch.setattr(memory_ufs, "_as_status", lambda *of: replace(as_status(*of), is_hash_opaque=True))
+    disk = Disk()
+    async with disk.master() as cluster:
+        put = await Put.cached(cluster)
+        await put.begin(cluster, contentHash=md5_of(DATA))
+        report = await publish(cluster, put.info)
+        await put.end(cluster, **(report if is_reported else {}))
+        await put.give_up(cluster)
+        assert "/data/d/f" not in disk.ufs.paths()
+
+
+@pytest.mark.parametrize("length_bytes", [len(DATA), 0, 25, None], ids=["one block", "empty", "blocks", "stream"])
+async def test_only_a_file_of_known_length_waits_for_the_look_at_its_path(length_bytes: int | None) -> None:
     """An object that overtakes the look counts as an older one; but a small stream must not take a request longer."""
     disk = Disk()
     async with disk.master() as cluster:
         put = await Put.cached(cluster, lengthBytes=length_bytes)
         disk.ufs.waiting["status"] = answered = asyncio.Event()
-        if length_bytes:
+        if length_bytes is not None:
             beginning = await is_waiting(put.begin(cluster))
             answered.set()
             await beginning

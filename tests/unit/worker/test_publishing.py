@@ -31,7 +31,7 @@ class Master:
         self.ufs = ufs
         self.steps: list[tuple[int, bool]] = []
         self.reported: Any = None
-        self.announced_bytes: int | None = None
+        self.announced: Any = None
         self._is_ours = is_ours
         self._refuses = refuses
 
@@ -40,7 +40,7 @@ class Master:
         self.steps.append((publication.kind, (self.ufs / "d/f").exists()))
         self.reported = publication
         if publication.kind == publication_pb2.BEGIN:
-            self.announced_bytes = publication.length
+            self.announced = publication
         if publication.kind == self._refuses:
             raise FileDoesNotExist("The file was replaced.")
         if not self._is_ours:
@@ -84,7 +84,8 @@ async def test_a_file_gets_its_name_between_agreement_and_report(tmp_path: Path)
         (publication_pb2.BEGIN, False),
         (publication_pb2.END, True),
     ]
-    assert (master.reported.fileId, master.announced_bytes, master.reported.length) == (FILE_ID, 5, 5)
+    assert (master.reported.fileId, master.announced.length, master.reported.length) == (FILE_ID, 5, 5)
+    assert master.announced.contentHash == master.reported.contentHash != ""
     assert files(tmp_path) == ["f"]
 
 

@@ -35,18 +35,18 @@ class PublishedFiles:
         """recorded  returns length and hash from the inode with this id"""
         self._recorded = recorded
         self._contents: OrderedDict[int, Content] = OrderedDict()
-        self._overwriting: OrderedDict[int, bool] = OrderedDict()  # whether it was created with its blocks
+        self._overwriting: OrderedDict[int, bool] = OrderedDict()  # whether its writer announced its length
         self._remains: OrderedDict[str, Content] = OrderedDict()  # by path
 
-    def overwrite(self, file_id: int, *, has_blocks: bool = False) -> None:
+    def overwrite(self, file_id: int, *, has_length: bool = False) -> None:
         """Let a new file replace any object at its path."""
-        _put(self._overwriting, file_id, has_blocks)
+        _put(self._overwriting, file_id, has_length)
 
     def is_overwriting(self, file_id: int) -> bool:
         return file_id in self._overwriting
 
-    def began_with_blocks(self, file_id: int) -> bool:
-        """Return whether a file that may overwrite got its blocks when it was created."""
+    def has_length(self, file_id: int) -> bool:
+        """Return whether a file that may overwrite was created with its length."""
         return self._overwriting.get(file_id, False)
 
     def leave(self, path: str, content: Content) -> None:

@@ -15,14 +15,16 @@ whether the file still belongs there. If it was deleted, renamed or replaced mea
 unless another file is stored there by now.
 
 A worker may also die after it has published a file and before it reports that. The writer then deletes the file, and an
-object that stayed would be loaded as another program's, without the file's attributes. So BEGIN announces the length.
-If no report follows, the leader looks at the path before it unlocks it: a new object of that length counts as the
-file's own, and is deleted with it. This holds only for files that may replace any object. Had their worker lived a
-moment longer, an object of another program would be gone as well.
+object that stayed would be loaded as another program's, without the file's attributes. So BEGIN announces the length,
+and the content hash if the worker can predict it. If no report follows, the leader looks at the path before it unlocks
+it: a new object that matches counts as the file's own, and is deleted with it. This holds only for files that may
+replace any object. Had their worker lived a moment longer, an object of another program would be gone as well.
 
 To know that an object is new, the leader also looks at the path before the worker publishes. The worker waits for that
-if the file was created with its blocks, as the objects of the S3 endpoint are. Small streams would get much slower in a
-bucket, so their upload does not wait. If it overtakes the look, its object counts as an older one, and is kept.
+if the file was created with its length, as the objects of the S3 endpoint are. An announced hash is then journaled
+before the worker publishes instead of afterwards, so the object is recognized even if worker and leader die together.
+Small streams would get much slower in a bucket, so their upload does not wait. If it overtakes the look, its object
+counts as an older one, and is kept.
 """
 
 from __future__ import annotations
@@ -66,6 +68,7 @@ class _Lease:
         self.is_taken = False  # another program's file is at the path
         self.is_over = False  # a later report cannot rely on the lock
         self.is_reported = False  # END has named the published object
+        self.recorded: Content | None = None  # what BEGIN has announced, if that is journaled
         self._news: asyncio.Queue[bool] = asyncio.Queue()
 
     def grant(self) -> None:
@@ -103,7 +106,8 @@ class Publications:
         if request.kind == publication_pb2.ASK:
             return self._ask(place, request.fileId if request.HasField("fileId") else None)
         if request.kind == publication_pb2.BEGIN:
-            await self._begin(place, request.number, request.length if request.HasField("length") else None)
+            announced = Content(request.length, request.contentHash) if request.HasField("length") else None
+            await self._begin(place, request.number, announced)
             return publication_pb2.Reply(fileId=place.file_id, onlyNew=not await self._may_replace(place))
         await self._end(place, request)
         return publication_pb2.Reply(fileId=place.file_id)
@@ -119,11 +123,11 @@ class Publications:
             unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
             return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished)
 
-    async def _begin(self, place: Place, number: int, length_bytes: int | None) -> None:
+    async def _begin(self, place: Place, number: int, announced: Content | None) -> None:
         lease = self._leases.get(number)
         if lease is None or not lease.fence.holds():
             lease = self._leases[number] = _Lease(self._master.pipeline.fence())
-            self._master.run_in_background(self._hold(place, number, lease, length_bytes), f"publish-{place.file_id}")
+            self._master.run_in_background(self._hold(place, number, lease, announced), f"publish-{place.file_id}")
         else:
             lease.renew()
         await asyncio.shield(lease.granted)
@@ -140,7 +144,7 @@ class Publications:
         found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
         return found is not None and Content(found.length_bytes, found.content_hash or "") in own
 
-    async def _hold(self, place: Place, number: int, lease: _Lease, length_bytes: int | None) -> None:
+    async def _hold(self, place: Place, number: int, lease: _Lease, announced: Content | None) -> None:
         try:
             with self._master.view() as context:
                 path = write_through.path_at(context, place.mount_id, place.ufs_path)
@@ -150,23 +154,16 @@ class Publications:
                 with self._master.view() as context:
                     write_through.file_at(context, path, place.file_id)
                 # At a temporary path, any object is deleted with the file.
-                is_watched = (
-                    length_bytes is not None
-                    and self._master.published.is_overwriting(place.file_id)
-                    and not is_temporary(path)
-                )
-                if not self._master.published.began_with_blocks(place.file_id):
-                    lease.grant()
-                earlier = await self._content_at(place) if is_watched else None
+                if is_temporary(path) or not self._master.published.is_overwriting(place.file_id):
+                    announced = None
+                earlier = None if announced is None else await self._look_first(place, lease, announced)
                 lease.grant()
                 await lease.wait()
                 lease.is_over = True
                 if lease.is_taken:
                     await self._leave_stored(path, place.file_id, lock)
-                elif is_watched and not lease.is_reported:
-                    later = await self._content_at(place)
-                    if later is not None and later != earlier and later.length_bytes == length_bytes:
-                        await self._record(place, later.length_bytes, later.content_hash)
+                elif announced is not None and not lease.is_reported:
+                    await self._look_again(place, announced, earlier)
         except AlluxioError as error:
             if not lease.granted.done():
                 lease.granted.set_exception(error)
@@ -180,6 +177,28 @@ class Publications:
             if self._leases.get(number) is lease:
                 del self._leases[number]
 
+    async def _look_first(self, place: Place, lease: _Lease, announced: Content) -> Content | None:
+        """Return the object that is at the path before the worker publishes, and journal the announced one."""
+        waits = self._master.published.has_length(place.file_id)
+        if not waits:
+            lease.grant()
+        earlier = await self._content_at(place)
+        if waits and announced.content_hash and announced != earlier:
+            await self._record(place, announced.length_bytes, announced.content_hash)
+            lease.recorded = announced
+        return earlier
+
+    async def _look_again(self, place: Place, announced: Content, earlier: Content | None) -> None:
+        """Record the object at the path if it is new and matches what its silent worker has announced."""
+        found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
+        if found is None or found.is_directory:
+            return
+        later = Content(found.length_bytes, found.content_hash or "")
+        is_predictable = bool(announced.content_hash) and not found.is_hash_opaque
+        matches = later == announced if is_predictable else later.length_bytes == announced.length_bytes
+        if matches and later != earlier:
+            await self._record(place, later.length_bytes, later.content_hash)
+
     async def _end(self, place: Place, request: publication_pb2.Step) -> None:
         lease = self._leases.pop(request.number, None)
         if request.isTaken:
@@ -190,7 +209,8 @@ class Publications:
             if lease.granted.done() and lease.fence.holds() and not lease.is_over:
                 if request.HasField("length"):
                     lease.is_reported = True
-                    await self._record(place, request.length, request.contentHash)
+                    if lease.recorded != Content(request.length, request.contentHash):
+                        await self._record(place, request.length, request.contentHash)
                 return
         if request.HasField("length"):
             await self._settle(place, request.length, request.contentHash)

@@ -108,7 +108,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
         reply = await self._create(call.user, creation, writer)
         if creation.overwrite and not is_only_here:
-            self._master.published.overwrite(reply.fileInfo.fileId, has_blocks=reply.HasField("onlyBlockId"))
+            self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
             if not creation.write_type.is_through:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
         self._metadata.absent.forget(creation.path)

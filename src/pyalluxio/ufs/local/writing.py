@@ -73,6 +73,9 @@ class LocalWriter(UfsWriter):
         if self._syncing is not None:
             await asyncio.shield(self._syncing)
 
+    async def expected_hash(self) -> str | None:
+        return content_hash_of(await in_thread(os.fstat, self._descriptor))
+
     async def close(self, *, only_new: bool = False) -> str | None:
         try:
             await self._synced()

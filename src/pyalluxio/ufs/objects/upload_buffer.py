@@ -9,6 +9,7 @@ they are sent; that memory is worth waiting for, because only the network holds 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import itertools
 import tempfile
 from collections import deque
@@ -98,6 +99,11 @@ class UploadBuffer:
         self._file.seek(0)
         return self._file
 
+    async def md5(self) -> str:
+        """Return the MD5 of the content. Nothing more may be written."""
+        with self._explained():
+            return await asyncio.to_thread(_md5_of, self.rewound())
+
     @asynccontextmanager
     async def loaded(self) -> AsyncIterator[bytes]:
         """Give the content in one piece, and discard the buffer afterwards."""
@@ -134,6 +140,13 @@ class UploadBuffer:
                 f"cannot use {self._folder or 'the temporary folder'} instead: {error.strerror}. Make room there, set "
                 f"{FOLDERS} to another folder, or raise {PROPERTY}."
             ) from error
+
+
+def _md5_of(file: BinaryIO) -> str:
+    digest = hashlib.md5(usedforsecurity=False)
+    while piece := file.read(1 << 20):
+        digest.update(piece)
+    return digest.hexdigest()
 
 
 def _spilled(content: bytes, folder: str | None) -> BinaryIO:

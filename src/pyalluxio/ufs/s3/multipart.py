@@ -213,13 +213,21 @@ class S3Writer(UfsWriter):
             data.discard()
         return str(part["ETag"])
 
+    async def _all_parts(self) -> list[str]:
+        """Upload the last part, and return the ETags of all."""
+        if self._buffer.length:
+            await self._send()
+        return [await part for part in self._parts]
+
+    async def expected_hash(self) -> str | None:
+        """Return Amazon's ETag for this content; it is wrong in a bucket that encrypts with KMS."""
+        return await self._buffer.md5() if self._upload_id is None else hash_of_parts(await self._all_parts())
+
     async def close(self, *, only_new: bool = False) -> str | None:
         if self._upload_id is None:
             async with self._buffer.loaded() as data:
                 return await self._objects.put(self._key, data, only_new=only_new)
-        if self._buffer.length:
-            await self._send()
-        tags = [await part for part in self._parts]
+        tags = await self._all_parts()
         if only_new and await self._objects.head(self._key) is not None:
             raise AlreadyExists(f"{self._key} exists in the under storage.")
         content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags)

@@ -12,6 +12,7 @@ import contextlib
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any
 
 from msgspec import Struct
@@ -51,17 +52,18 @@ class Publication:
         self._number = random.getrandbits(NUMBER_BITS)
 
     @asynccontextmanager
-    async def agreed(self, length_bytes: int) -> AsyncIterator[Published]:
-        """Keep the path locked while the caller publishes a file of this length and fills in the result.
+    async def agreed(self, length_bytes: int, expected_hash: str | None) -> AsyncIterator[Published]:
+        """Keep the path locked while the caller publishes a file of this length and hash, and fills in the result.
 
         If the caller raises AlreadyExists, the master is informed that another file is stored there.
 
         Raises:   NotFound: the file is no longer at its path, and the published one was deleted again.
         """
-        renewing = asyncio.create_task(self._renew(length_bytes), name="renew-publication")
+        begin = partial(self._step, publication_pb2.BEGIN, length=length_bytes, contentHash=expected_hash)
+        renewing = asyncio.create_task(self._renew(begin), name="renew-publication")
         published = Published()
         try:
-            begun = await self._step(publication_pb2.BEGIN, length=length_bytes)
+            begun = await begin()
             published.only_new = begun is not None and begun.onlyNew
             yield published
         except BaseException as error:
@@ -75,11 +77,11 @@ class Publication:
     async def _end(self, published: Published, **more: Any) -> None:
         await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash, **more)
 
-    async def _renew(self, length_bytes: int) -> None:
+    async def _renew(self, begin: Callable[[], Awaitable[object]]) -> None:
         while True:
             await asyncio.sleep(RENEW_S)
             with contextlib.suppress(AlluxioError):  # the end of the publication reports the result
-                await self._step(publication_pb2.BEGIN, length=length_bytes)
+                await begin()
 
     async def _step(self, kind: Any, **more: Any) -> Any | None:
         options = publication_pb2.Step(

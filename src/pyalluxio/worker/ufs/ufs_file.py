@@ -89,7 +89,7 @@ class UfsFile:
         if self._publication is None:
             content_hash = await self._publish()
         else:
-            async with self._publication.agreed(self.position) as published:
+            async with self._publication.agreed(self.position, await self._writer.expected_hash()) as published:
                 publishing = asyncio.ensure_future(self._publish_agreed(published))
                 try:
                     await asyncio.shield(publishing)
