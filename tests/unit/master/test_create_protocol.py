@@ -46,7 +46,10 @@ async def test_the_choice_of_a_protocol() -> None:
         ("/d/through", through, REPEATABLE | REPLACING, (False, True, False)),
         ("/d/first", through, REPEATABLE | REPLACING, (False, True, True)),
         ("/not/stored", through, REPEATABLE, (False, False, False)),
-        ("/nor/stored", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, True)),
+        ("/nor/stored", through, UPLOAD | REPLACING, (False, True, True)),
+        ("/d/released upload", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, False)),
+        ("/d/first", through, UPLOAD | REPLACING | {"mayBeDeferred": True}, (False, True, True)),
+        ("/d/if absent", through, UPLOAD | {"mayBeDeferred": True}, (False, True, True)),
         ("/d/uncached", messages.THROUGH, REPEATABLE, (False, False, False)),
     ]
     async with Disk().master() as cluster:

@@ -83,13 +83,14 @@ def choose(
     """
     gets_blocks = create_small_file.gets_blocks(context, request, writer.length_bytes, all_blocks=writer.links_blocks)
     is_reserved = gets_blocks and may_reserve and _can_wait(context, request, writer)
-    if writer.is_hidden or (request.overwrite and (writer.replaces_when_complete or is_reserved)):
+    is_hidden = writer.is_hidden and not _is_stored_in_place(request, writer)
+    if is_hidden or (request.overwrite and (writer.replaces_when_complete or is_reserved)):
         request = create_file.beside(
             context,
             request,
             number,
             renews=writer.renews or is_reserved,
-            is_hidden=writer.is_hidden,
+            is_hidden=is_hidden,
             if_file_id=writer.if_file_id,
         )
     if is_reserved:
@@ -104,6 +105,21 @@ def choose(
 def with_storage(writer: Writer) -> CreateProtocol:
     """Return the protocol for a file whose creation changes the under storage, which is an operation of its own."""
     return CreateProtocol.BLOCKS_FOLLOW if writer.links_blocks else CreateProtocol.EMPTY
+
+
+def _is_stored_in_place(request: CreateFileRequest, writer: Writer) -> bool:
+    """Return whether a file takes a free path at once, although its writer has asked for a hidden one.
+
+    The proxy of release 0.2.0 completes uploads like that, and its masters stored them in place. Under a hidden name,
+    a bucket would get the whole object again, and then copy it.
+    """
+    return (
+        writer.can_start_over
+        and writer.replaces_when_complete
+        and writer.if_file_id is None
+        and request.overwrite
+        and request.write_type.is_through
+    )
 
 
 def _can_wait(context: ReadContext, request: CreateFileRequest, writer: Writer) -> bool:
