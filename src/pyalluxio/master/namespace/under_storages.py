@@ -261,7 +261,9 @@ class UnderStorages:
                 await _check_known(ufs, step.replaces)
                 await _delete_all(ufs, step.new_ufs_path, fence)
             elif step.replaces is not None:
-                await ufs.delete_file(step.new_ufs_path)
+                # A bucket's copy replaces an object. It may be that of an earlier attempt, and soon the only one.
+                if step.is_directory or not ufs.is_object_store:
+                    await ufs.delete_file(step.new_ufs_path)
             elif step.is_target_free and source is not None and not source.is_directory:
                 await _check_free(ufs, step, source)
             await _move(ufs, step, fence)

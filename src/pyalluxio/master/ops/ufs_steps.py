@@ -66,7 +66,7 @@ class Rename(Struct, frozen=True):
 
     If the source is missing and the target exists, this is success if the target has the source's files: an earlier
     attempt moved them. Otherwise it is FAILED_PRECONDITION, and nothing changes. If the source exists, the target is
-    deleted first, as `replaces` says.
+    deleted first, as `replaces` says, unless one object replaces another.
 
     is_target_free  nothing that was stored is at the target in the namespace. If the storage has a file there
                     nevertheless, it is another program's data: FileAlreadyExists, and nothing changes.
