@@ -45,6 +45,7 @@ class Bucket:
         self.objects: dict[str, Object] = {}
         self.is_away = False
         self.delay_s = 0.0
+        self.failure_count = 0
         # Uploads and downloads that were begun and not ended.
         self.transfers: dict[object, tuple[Process, str]] = {}
 
@@ -79,6 +80,7 @@ class Bucket:
             cluster.count("fault: request to a slow bucket")
             await asyncio.sleep(self.delay_s * rng.random())
         if self.is_away:
+            self.failure_count += 1
             cluster.count("fault: request to a bucket that is away")
             await asyncio.sleep(rng.random() * rng.choice([0.01, 1.0]))
             raise UfsError("The simulated bucket cannot be reached.")
@@ -94,6 +96,7 @@ class Bucket:
         cluster.after(arrives_s, arrive)
         await asyncio.sleep(arrives_s + 1e-6 + (LATENCY_S + self.delay_s) * rng.random())
         if self.is_away:
+            self.failure_count += 1
             cluster.count("fault: reply of the bucket lost")
             raise UfsError("The simulated bucket does not answer in time.")
         if isinstance(outcome[0], AlluxioError):

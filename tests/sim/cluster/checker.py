@@ -7,7 +7,7 @@ workers' disks. The committed namespace only says which blocks make up a file, a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
@@ -49,10 +49,20 @@ CHECKS = (
 # A limit that docs/architecture.md states: the leader cannot always tell such an object from another program's. Runs
 # report it, and do not fail.
 UNREPORTED_OBJECT = "an object is loaded without its metadata if its worker could not report that it is stored"
+# A fault that `test_cluster.py` shows by a script. The leader takes a lost reply for a failure, and unlocks the path.
+UNCONFIRMED_OBJECT = "a file that is deleted, renamed or replaced returns, if the bucket failed while it was published"
 CACHE_ONLY = ("MUST_CACHE", "TRY_CACHE")
 
 # The offset, the number of bytes that were requested (None: all), and those that were returned.
 Piece = tuple[int, int | None, bytes]
+
+
+class _Unrecorded(NamedTuple):
+    """An object at the path of a file that does not record it yet, and the bucket's failures before it was stored."""
+
+    path: str
+    inode: Inode
+    failure_count: int
 
 
 class QuorumChecker(Checker):
@@ -79,7 +89,8 @@ class DataChecker:
         self._held: dict[str, bytes | None] = {}  # by path, what it had after the last step
         self._objects: dict[str, bytes | None] = {}
         self._lost_ids: set[int] = set()
-        self._unreported: dict[str, int] = {}  # by key: the file whose object is stored, and not yet in the journal
+        self._unrecorded: dict[str, _Unrecorded] = {}  # by key
+        self._orphans: dict[str, str] = {}  # by key: the known fault that has left an object without its file
 
     def inode(self, path: str) -> Inode | None:
         return self.inodes.get(path)
@@ -88,8 +99,7 @@ class DataChecker:
         view = store.read()
         before, self.inodes = self.inodes, {path_of(view, inode): inode for _, inode in view.scan(INODES)}
         known_ids = {inode.id for inode in before.values()}
-        reported_ids = {inode.id for inode in self.inodes.values() if inode.completed or published(inode)}
-        self._unreported = {key: file_id for key, file_id in self._unreported.items() if file_id not in reported_ids}
+        self._follow_unrecorded()
         for path in sorted(before.keys() | self.inodes.keys()):
             if (state := _state(self.inodes.get(path))) != _state(before.get(path)):
                 self._cluster.trace("master", f"{path}: {state}")
@@ -99,10 +109,25 @@ class DataChecker:
 
     def object_changed(self, key: str) -> None:
         self.is_due = True
-        self._unreported.pop(key, None)
-        for path, inode in self.inodes.items():
-            if key_of(path) == key and not inode.completed and inode.persistence_state == PERSISTED:
-                self._unreported[key] = inode.id
+        self._unrecorded.pop(key, None)
+        self._orphans.pop(key, None)
+        bucket = self._cluster.bucket
+        for path in PATHS:
+            if key_of(path) == key and key in bucket.objects and (inode := self.inode(path)) and _is_storing(inode):
+                self._unrecorded[key] = _Unrecorded(path, inode, bucket.failure_count)
+
+    def _follow_unrecorded(self) -> None:
+        """Notice the known faults, by which a file leaves its object behind; from then on it is another program's."""
+        for key, (path, stored_for, failure_count) in list(self._unrecorded.items()):
+            inode = self.inode(path)
+            if inode is not None and inode.id == stored_for.id:
+                if not _is_storing(inode):
+                    del self._unrecorded[key]
+                continue
+            del self._unrecorded[key]
+            if not stored_for.completed or self._cluster.bucket.failure_count > failure_count:
+                self._orphans[key] = UNCONFIRMED_OBJECT if stored_for.completed else UNREPORTED_OBJECT
+                self._cluster.faults.count_as_foreign(path)
 
     def _check_new_file(self, path: str, before: Inode | None) -> None:
         """A file that is complete and persisted from its start was loaded from the bucket, without its attributes."""
@@ -110,8 +135,8 @@ class DataChecker:
         inode, key = self.inodes[path], key_of(path)
         if not inode.completed or inode.persistence_state != PERSISTED:
             return
-        if key in self._unreported:
-            self._cluster.known_faults.add(UNREPORTED_OBJECT)
+        if key in self._orphans:
+            self._cluster.known_faults.add(self._orphans[key])
             return
         is_reverted = before is not None and before.persistence_state == LOST
         stored = Content(self._cluster.bucket.content(key), True)
@@ -157,6 +182,11 @@ class DataChecker:
         stored = self._cluster.bucket.content(key_of(path))
         return stored if inode is not None and inode.persistence_state == LOST and self._was_promised(stored) else None
 
+    def may_be_half_deleted(self, path: str) -> bool:
+        """Return whether a call that deletes the path's object has failed: the bucket may have deleted it anyway."""
+        failed = (each for each in self._current(path) if each.outcome is Outcome.UNKNOWN and each.kind != "start")
+        return any(each.content == ABSENT or each.kind in CACHE_ONLY for each in failed)
+
     def deleted(self, change: Change, last_stored: bytes | None) -> None:
         """A deletion has succeeded. `last_stored` is what `hidden_by_lost_file` returned before it began."""
         if last_stored is not None and not self._has_other_changes(change.path, change):
@@ -195,7 +225,7 @@ class DataChecker:
         is_cached = inode is not None and is_only_cached(inode)
         cached = self._content_of(inode) if inode is not None and is_cached else None
         held = cached if is_cached else stored
-        held_before, self._held[path] = self._held.get(path), held
+        held_before, self._held[path] = self._held.get(path), held if inode is None or inode.completed else None
         stored_before, self._objects[path] = self._objects.get(path), stored
         allowed = history.contents(path, now_s)
         if stored is None and stored_before is not None:
@@ -288,6 +318,13 @@ class DataChecker:
 
 def is_only_cached(inode: Inode) -> bool:
     return inode.completed and inode.persistence_state != PERSISTED
+
+
+def _is_storing(inode: Inode) -> bool:
+    """Return whether a file is being published or written through, and has no record of its object."""
+    if inode.persistence_state != PERSISTED:
+        return inode.completed and bool(inode.temp_ufs_path)
+    return not inode.completed and published(inode) is None
 
 
 def _has_all(data: bytes, pieces: Sequence[Piece]) -> bool:

@@ -294,7 +294,8 @@ class Cluster(World):
         for path in PATHS:
             admin.doing = "last read"
             try:
-                if "change_bucket" in self.faults.kinds:
+                # Only a metadata sync finds changes of the bucket that the leader has not made, or not seen confirmed.
+                if "change_bucket" in self.faults.kinds or self.data_checker.may_be_half_deleted(path):
                     await admin.fs.get_status(path, sync_interval_ms=0)
                 data = await admin.read_whole(path)
             except AlluxioError as error:

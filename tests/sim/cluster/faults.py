@@ -226,8 +226,14 @@ class Faults:
         cluster.count(f"fault: object {'added' if old is None else 'replaced'} by another program")
         data = cluster.new_version(len(old) if old and rng.random() < 0.6 else rng.randint(8, 700_000))
         cluster.bucket.store(key, data)
-        # The cluster may come across this object as long as it is in the bucket.
-        self._foreign[key] = cluster.history.begin(path, "foreign", Content(data, True), outcome=Outcome.UNANNOUNCED)
+        self.count_as_foreign(path)
+
+    def count_as_foreign(self, path: str) -> None:
+        """Record that the cluster may come across the object of a path, as long as it is in the bucket."""
+        cluster, key = self._cluster, key_of(path)
+        content = Content(cluster.bucket.content(key), True)
+        if key not in self._foreign:
+            self._foreign[key] = cluster.history.begin(path, "foreign", content, outcome=Outcome.UNANNOUNCED)
 
     def resolve_conflicts(self) -> None:
         """Remove the other program's objects that keep files from being persisted, as the leader's warning asks."""

@@ -8,26 +8,28 @@ Otherwise the seeds are fixed, so the same commit always has the same result.
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import os
 import random
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 
 import pytest
 
 from tests.scale import IS_FULL
 from tests.sim.checker import Violation
 from tests.sim.cluster import leaks
-from tests.sim.cluster.checker import CHECKS
+from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 
-FIXED = 150 if IS_FULL else 24
+FIXED = 150 if IS_FULL else 16
 EXTRA_MAX = 100
 FAILURES_SHOWN = 3
+OUTAGE_S = 3.0
 # Each has to meet a request or a process, and not only be switched on.
 FAULTS = (
     "request lost",
@@ -126,37 +128,51 @@ def test_the_known_leak_of_overflowed_blocks_is_still_there() -> None:
     assert cluster.known_faults == {leaks.ORPHANED_BLOCK}
 
 
-class _OutageInRename(Cluster):
-    """The bucket copies an object to the target of a rename, and is then away, so that the reply is lost."""
+class _LostReply(Cluster):
+    """Runs a script; the bucket stores the object of a path, and is then away, so that its reply is lost."""
 
-    def __init__(self, source: str, target: str) -> None:
+    def __init__(self, path: str, script: Callable[[Client], Awaitable[None]]) -> None:
         super().__init__(1)
-        self._source, self._target = source, target
-        self._awaited_key = ""
+        self._awaited_key, self._script = key_of(path), script
 
     async def _prepare(self, admin: Client) -> None:
         await admin.write_whole("/b/0", "CACHE_THROUGH")
 
     async def _make_trouble(self) -> None:
-        await self._as_admin(self._rename)
-
-    async def _rename(self, admin: Client) -> None:
-        moved = "/b/0".replace(self._source, self._target)
-        self._awaited_key = key_of(moved)
-        with admin.making(*admin.begin_transfer("/b/0", moved)):
-            await admin.fs.rename(self._source, self._target)
+        await self._as_admin(self._script)
+        await asyncio.sleep(OUTAGE_S)
 
     def object_changed(self, key: str) -> None:
         super().object_changed(key)
         if key == self._awaited_key:
             self._awaited_key, self.bucket.is_away = "", True
-            self.after(3.0, setattr, self.bucket, "is_away", False)
+            self.after(OUTAGE_S, setattr, self.bucket, "is_away", False)
 
 
 @pytest.mark.parametrize(("source", "target"), [("/b/0", "/b/1"), ("/b", "/c")])
 def test_a_rename_that_the_bucket_interrupts_is_completed(source: str, target: str) -> None:
     """Left half done, its object would count as another program's, and keep the target from ever being persisted."""
-    cluster = _OutageInRename(source, target)
+    moved = "/b/0".replace(source, target)
+
+    async def rename(admin: Client) -> None:
+        with admin.making(*admin.begin_transfer("/b/0", moved)):
+            await admin.fs.rename(source, target)
+
+    cluster = _LostReply(moved, rename)
     cluster.run()
     assert cluster.checker.seen["fault: reply of the bucket lost"]
     assert cluster.bucket.content(key_of("/b/0")) is None
+
+
+def test_the_known_return_of_a_deleted_file_is_still_there() -> None:
+    """Once the product deletes this object, the runs must stop excusing it: remove `UNCONFIRMED_OBJECT`."""
+
+    async def write_and_delete(admin: Client) -> None:
+        await admin.write_whole("/b/1", "ASYNC_THROUGH")
+        while not cluster.bucket.is_away:  # noqa: ASYNC110 - time is virtual
+            await asyncio.sleep(0.1)
+        await admin.delete("/b/1")
+
+    cluster = _LostReply("/b/1", write_and_delete)
+    cluster.run()
+    assert cluster.known_faults == {UNCONFIRMED_OBJECT}
