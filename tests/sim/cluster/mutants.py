@@ -41,6 +41,8 @@ RUNS_MAX = 100
 WRONG_READ = "has read|is persisted and has"
 ONLY_COPY = "the only copy of its blocks"
 BROKEN_PROMISE = "must have one of"
+# An object that no file records is loaded, or leaks, or keeps a later file at its path from being persisted.
+LEFT_IN_BUCKET = r"without its metadata|the temporary object \w+/\w+/|is being published; \S+ is not persisted"
 
 
 class Mutant(NamedTuple):
@@ -161,13 +163,13 @@ def older_version_deleted_early() -> list[Change]:
     return [(older_version, "kept_for", lambda replaced, new: "")]
 
 
-@mutant("without its metadata|is persisted and has|does not find", "ambush_process", "kill_some_master")
+@mutant(f"{LEFT_IN_BUCKET}|is persisted and has|does not find", "ambush_process", "kill_some_master")
 def intent_not_completed() -> list[Change]:
     """A new leader drops the changes that its predecessor has begun in the bucket."""
     return [(WholeChanges, "_resume", WholeChanges._forget)]
 
 
-@mutant(f"does not find|{BROKEN_PROMISE}|{WRONG_READ}", "remove_bucket")
+@mutant(f"{LEFT_IN_BUCKET}|does not find|{BROKEN_PROMISE}|{WRONG_READ}", "remove_bucket")
 def outage_taken_for_absence() -> list[Change]:
     """An object counts as missing while the bucket does not answer."""
     real = ObjectUfs._file
