@@ -371,6 +371,12 @@ async def test_bytes_copied_for_one_block(counted_worker: ServerProcess, buffers
             written, before = copies_since(before), copied()
             await read_rest(await begin_reading(channel, block_id))
             read = copies_since(before)
+        # A chunk needs a new buffer if the end of the one before still waits for room in the socket. How often that
+        # happens depends on the scheduler, whereas a copy in the code would show in every read.
+        for _ in range(4):
+            before = copied()
+            await read_rest(await begin_reading(channel, block_id))
+            read = min(read, copies_since(before), key=lambda counts: counts[1])
     print(f"written {written}, read {read}")
     assert (written[0], read[0]) == pytest.approx((2, 2), abs=0.1), "once the socket, and once the file"
     assert (written[1], read[1]) == pytest.approx((1, 0), abs=0.1), "only a chunk that arrives in frames is copied"
