@@ -15,7 +15,7 @@ from pyalluxio.journal.entries import TO_BE_PERSISTED
 from tests.sim.cluster.disks import SIZE_BYTES
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
 from tests.sim.cluster.process import Process
-from tests.sim.cluster.workload import SHARED, key_of
+from tests.sim.cluster.workload import PATHS, SHARED, key_of
 from tests.sim.world import chance
 
 if TYPE_CHECKING:
@@ -237,10 +237,13 @@ class Faults:
 
     def resolve_conflicts(self) -> None:
         """Remove the other program's objects that keep files from being persisted, as the leader's warning asks."""
-        for change in list(self._foreign.values()):
-            inode = self._cluster.data_checker.inode(change.path)
-            if inode is not None and inode.persistence_state == TO_BE_PERSISTED:
-                self._delete_object(change.path)
+        cluster = self._cluster
+        # By content: such an object is renamed with a file that takes it for its older version.
+        foreign = {each.content for path in PATHS for each in cluster.history.changes[path] if each.kind == "foreign"}
+        for path in PATHS:
+            inode, stored = cluster.data_checker.inode(path), Content(cluster.bucket.content(key_of(path)), True)
+            if inode is not None and inode.persistence_state == TO_BE_PERSISTED and stored in foreign:
+                self._delete_object(path)
 
     def _delete_object(self, path: str) -> None:
         history = self._cluster.history

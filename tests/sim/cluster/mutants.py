@@ -6,6 +6,7 @@ python -m tests.sim.cluster.mutants NAME       one of them, and how it shows
 
 from __future__ import annotations
 
+import itertools
 import re
 import sys
 import time
@@ -255,20 +256,23 @@ def source_deleted_before_copy_is_stored() -> list[Change]:
 
 
 def find(name: str, runs_max: int = RUNS_MAX) -> str | None:
-    """Return the report of the first seed that shows a bug; None if none of `runs_max` does."""
-    bug, seed = MUTANTS[name], 0
-    with changed(*bug.changes()):
-        while runs_max:
-            seed += 1
-            if bug.faults and set(bug.faults).isdisjoint(kinds_of(seed)):
-                continue
-            runs_max -= 1
-            try:
+    """Return the report of the first seed that shows a bug; None if none of `runs_max` does.
+
+    Raises:  Violation: that seed fails without the bug, too, so it proves nothing.
+    """
+    bug = MUTANTS[name]
+    seeds = (seed for seed in itertools.count(1) if not bug.faults or set(bug.faults) & set(kinds_of(seed)))
+    for seed in itertools.islice(seeds, runs_max):
+        try:
+            with changed(*bug.changes()):
                 Cluster(seed).run()
-            except Violation as violation:
-                if re.search(bug.symptom, str(violation.__cause__)):
-                    return str(violation)
-                print(f"{name}: another symptom, {str(violation).splitlines()[0][:200]}", flush=True)
+            continue
+        except Violation as violation:
+            report, cause = str(violation), str(violation.__cause__)
+        if re.search(bug.symptom, cause):
+            Cluster(seed).run()
+            return report
+        print(f"{name}: another symptom, {report.splitlines()[0][:200]}", flush=True)
     return None
 
 
