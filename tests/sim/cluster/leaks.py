@@ -135,7 +135,7 @@ def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:
             yield f"{name} keeps block {block.block_id} locked"
         if inode is None or block.block_id not in inode.block_ids:
             yield f"{name} keeps block {block.block_id}, which belongs to no file"
-        elif inode.persistence_state == PERSISTED and inode.id in store.master_pins:
+        elif inode.persistence_state == PERSISTED and store.is_pinned(block.block_id):
             yield f"{name} keeps block {block.block_id} pinned, although it is persisted"
 
 
