@@ -233,7 +233,7 @@ async def copy_to_local(source: Source, target: Path, *, follows_links: bool) ->
     Raises:   OSError: with the name of the target.
     """
     try:
-        async with _local_target(target, follows_links) as (file, is_temporary):
+        async with _local_target(target, follows_links, source.size_bytes) as (file, is_temporary):
 
             async def write(piece: bytes) -> None:
                 if is_temporary and len(piece) <= SMALL_BYTES:  # a thread would take longer than the write
@@ -252,13 +252,21 @@ async def copy_to_local(source: Source, target: Path, *, follows_links: bool) ->
 
 
 @contextlib.asynccontextmanager
-async def _local_target(path: Path, follows_links: bool) -> AsyncIterator[tuple[BinaryIO, bool]]:
+async def _local_target(path: Path, follows_links: bool, size_bytes: int) -> AsyncIterator[tuple[BinaryIO, bool]]:
     """Provide the file to write, and whether it is a temporary one that replaces `path` after the block."""
-    opened = await _opened_in_thread(lambda: _open_target(path, follows_links), _discard)
+    # Threads would double the time of a small copy. But a link may lead to a pipe, which waits for its reader.
+    is_quick = size_bytes <= SMALL_BYTES and not follows_links
+    if is_quick:
+        opened = _open_target(path, follows_links)
+    else:
+        opened = await _opened_in_thread(lambda: _open_target(path, follows_links), _discard)
     file, final_name = opened
     try:
         yield file, final_name is not None
-        await asyncio.to_thread(_complete, file, final_name)
+        if is_quick:
+            _complete(file, final_name)
+        else:
+            await asyncio.to_thread(_complete, file, final_name)
     except BaseException:
         _discard(opened)
         raise
