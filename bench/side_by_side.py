@@ -242,7 +242,9 @@ def main() -> int:
         theirs, mine = (statistics.median(rates[load.name][name]) for name in ("official", "ours"))
         cells = " | ".join(f"{value:,.{_digits(value)}f} {load.unit}" for value in (theirs, mine))
         shares = " | ".join(f"{statistics.median(parts[load.name][name]):.0f}" for name in ("official", "ours"))
-        print(f"| {load.name} | {cells} | {mine / theirs:.2f} | {shares} |")
+        # DeleteFile has no result if its warm-up deletes all the files that a short run has created.
+        ratio = f"{mine / theirs:.2f}" if theirs > 0 else "no result: raise --seconds"
+        print(f"| {load.name} | {cells} | {ratio} | {shares} |")
     if arguments.json:
         with arguments.json.open("a") as file:
             run_of = {"commit": commit.stdout.strip(), "masters": arguments.masters}
