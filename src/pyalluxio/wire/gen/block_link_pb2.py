@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from pyalluxio.wire.gen import block_worker_pb2 as pyalluxio_dot_wire_dot_gen_dot_block__worker__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x87\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x11\n\theadStart\x18\x04 \x01(\x03\"\x84\x01\n\x11StoreAheadRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\x12\x14\n\x0creplacesFile\x18\x04 \x01(\x08\x12\x0e\n\x06number\x18\x05 \x01(\x05\x12\x14\n\x08\x62lockIds\x18\x06 \x03(\x03\x42\x02\x10\x01\")\n\x14\x44ropHeadStartRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\"\x13\n\x11HeadStartResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse2\xef\x02\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12T\n\nStoreAhead\x12\".pyalluxio.block.StoreAheadRequest\x1a\".pyalluxio.block.HeadStartResponse\x12Z\n\rDropHeadStart\x12%.pyalluxio.block.DropHeadStartRequest\x1a\".pyalluxio.block.HeadStartResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#pyalluxio/wire/gen/block_link.proto\x12\x0fpyalluxio.block\x1a%pyalluxio/wire/gen/block_worker.proto\"\x87\x01\n\x12StoreBlocksRequest\x12\x38\n\x07\x63ommand\x18\x01 \x01(\x0b\x32\'.alluxio.grpc.block.WriteRequestCommand\x12\x14\n\x08\x62lockIds\x18\x02 \x03(\x03\x42\x02\x10\x01\x12\x0e\n\x06length\x18\x03 \x01(\x03\x12\x11\n\theadStart\x18\x04 \x01(\x03\"\xf0\x01\n\x11StoreAheadRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x03 \x01(\t\x12\x14\n\x0creplacesFile\x18\x04 \x01(\x08\x12\x0e\n\x06number\x18\x05 \x01(\x05\x12\x14\n\x08\x62lockIds\x18\x06 \x03(\x03\x42\x02\x10\x01\x12<\n\x05xattr\x18\n \x03(\x0b\x32-.pyalluxio.block.StoreAheadRequest.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\")\n\x14\x44ropHeadStartRequest\x12\x11\n\theadStart\x18\x01 \x01(\x03\"\x13\n\x11HeadStartResponse\"@\n\x10LinkBlockRequest\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x10\n\x08sourceId\x18\x02 \x01(\x03\x12\x0e\n\x06length\x18\x03 \x01(\x03\"\x13\n\x11LinkBlockResponse2\xef\x02\n\x10\x42lockLinkService\x12R\n\tLinkBlock\x12!.pyalluxio.block.LinkBlockRequest\x1a\".pyalluxio.block.LinkBlockResponse\x12U\n\x0bStoreBlocks\x12#.pyalluxio.block.StoreBlocksRequest\x1a!.alluxio.grpc.block.WriteResponse\x12T\n\nStoreAhead\x12\".pyalluxio.block.StoreAheadRequest\x1a\".pyalluxio.block.HeadStartResponse\x12Z\n\rDropHeadStart\x12%.pyalluxio.block.DropHeadStartRequest\x1a\".pyalluxio.block.HeadStartResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -25,20 +25,24 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._loaded_options = None
   _globals['_STOREBLOCKSREQUEST'].fields_by_name['blockIds']._serialized_options = b'\020\001'
+  _globals['_STOREAHEADREQUEST_XATTRENTRY']._loaded_options = None
+  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_options = b'8\001'
   _globals['_STOREAHEADREQUEST'].fields_by_name['blockIds']._loaded_options = None
   _globals['_STOREAHEADREQUEST'].fields_by_name['blockIds']._serialized_options = b'\020\001'
   _globals['_STOREBLOCKSREQUEST']._serialized_start=96
   _globals['_STOREBLOCKSREQUEST']._serialized_end=231
   _globals['_STOREAHEADREQUEST']._serialized_start=234
-  _globals['_STOREAHEADREQUEST']._serialized_end=366
-  _globals['_DROPHEADSTARTREQUEST']._serialized_start=368
-  _globals['_DROPHEADSTARTREQUEST']._serialized_end=409
-  _globals['_HEADSTARTRESPONSE']._serialized_start=411
-  _globals['_HEADSTARTRESPONSE']._serialized_end=430
-  _globals['_LINKBLOCKREQUEST']._serialized_start=432
-  _globals['_LINKBLOCKREQUEST']._serialized_end=496
-  _globals['_LINKBLOCKRESPONSE']._serialized_start=498
-  _globals['_LINKBLOCKRESPONSE']._serialized_end=517
-  _globals['_BLOCKLINKSERVICE']._serialized_start=520
-  _globals['_BLOCKLINKSERVICE']._serialized_end=887
+  _globals['_STOREAHEADREQUEST']._serialized_end=474
+  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_start=430
+  _globals['_STOREAHEADREQUEST_XATTRENTRY']._serialized_end=474
+  _globals['_DROPHEADSTARTREQUEST']._serialized_start=476
+  _globals['_DROPHEADSTARTREQUEST']._serialized_end=517
+  _globals['_HEADSTARTRESPONSE']._serialized_start=519
+  _globals['_HEADSTARTRESPONSE']._serialized_end=538
+  _globals['_LINKBLOCKREQUEST']._serialized_start=540
+  _globals['_LINKBLOCKREQUEST']._serialized_end=604
+  _globals['_LINKBLOCKRESPONSE']._serialized_start=606
+  _globals['_LINKBLOCKRESPONSE']._serialized_end=625
+  _globals['_BLOCKLINKSERVICE']._serialized_start=628
+  _globals['_BLOCKLINKSERVICE']._serialized_end=995
 # @@protoc_insertion_point(module_scope)

@@ -20,20 +20,29 @@ class StoreBlocksRequest(_message.Message):
     def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., blockIds: _Optional[_Iterable[int]] = ..., length: _Optional[int] = ..., headStart: _Optional[int] = ...) -> None: ...
 
 class StoreAheadRequest(_message.Message):
-    __slots__ = ("headStart", "mountId", "ufsPath", "replacesFile", "number", "blockIds")
+    __slots__ = ("headStart", "mountId", "ufsPath", "replacesFile", "number", "blockIds", "xattr")
+    class XattrEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     HEADSTART_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     REPLACESFILE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDS_FIELD_NUMBER: _ClassVar[int]
+    XATTR_FIELD_NUMBER: _ClassVar[int]
     headStart: int
     mountId: int
     ufsPath: str
     replacesFile: bool
     number: int
     blockIds: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, headStart: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., replacesFile: _Optional[bool] = ..., number: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ...) -> None: ...
+    xattr: _containers.ScalarMap[str, bytes]
+    def __init__(self, headStart: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., replacesFile: _Optional[bool] = ..., number: _Optional[int] = ..., blockIds: _Optional[_Iterable[int]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class DropHeadStartRequest(_message.Message):
     __slots__ = ("headStart",)

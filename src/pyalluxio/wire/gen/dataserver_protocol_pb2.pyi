@@ -1,5 +1,6 @@
 from pyalluxio.wire.gen import dataserver_status_pb2 as _dataserver_status_pb2
 from pyalluxio.wire.gen import acl_pb2 as _acl_pb2
+from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Mapping as _Mapping
@@ -28,7 +29,14 @@ class OpenUfsBlockOptions(_message.Message):
     def __init__(self, ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., block_size: _Optional[int] = ..., maxUfsReadConcurrency: _Optional[int] = ..., mountId: _Optional[int] = ..., no_cache: _Optional[bool] = ..., user: _Optional[str] = ..., block_in_ufs_tier: _Optional[bool] = ...) -> None: ...
 
 class CreateUfsFileOptions(_message.Message):
-    __slots__ = ("ufs_path", "owner", "group", "mode", "mount_id", "acl", "file_id")
+    __slots__ = ("ufs_path", "owner", "group", "mode", "mount_id", "acl", "file_id", "xattr")
+    class XattrEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     UFS_PATH_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -36,6 +44,7 @@ class CreateUfsFileOptions(_message.Message):
     MOUNT_ID_FIELD_NUMBER: _ClassVar[int]
     ACL_FIELD_NUMBER: _ClassVar[int]
     FILE_ID_FIELD_NUMBER: _ClassVar[int]
+    XATTR_FIELD_NUMBER: _ClassVar[int]
     ufs_path: str
     owner: str
     group: str
@@ -43,7 +52,8 @@ class CreateUfsFileOptions(_message.Message):
     mount_id: int
     acl: _acl_pb2.AccessControlList
     file_id: int
-    def __init__(self, ufs_path: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., mount_id: _Optional[int] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., file_id: _Optional[int] = ...) -> None: ...
+    xattr: _containers.ScalarMap[str, bytes]
+    def __init__(self, ufs_path: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., mount_id: _Optional[int] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., file_id: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class CreateUfsBlockOptions(_message.Message):
     __slots__ = ("bytes_in_block_store", "mount_id", "fallback")

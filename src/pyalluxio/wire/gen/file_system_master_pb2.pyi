@@ -459,18 +459,22 @@ class GetStatusPResponse(_message.Message):
     def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ...) -> None: ...
 
 class GetStatusPOptions(_message.Message):
-    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash")
+    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash", "withObjectAttributes", "withObjectTags")
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     ACCESSMODE_FIELD_NUMBER: _ClassVar[int]
     UPDATETIMESTAMPS_FIELD_NUMBER: _ClassVar[int]
     INCLUDEREALCONTENTHASH_FIELD_NUMBER: _ClassVar[int]
+    WITHOBJECTATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    WITHOBJECTTAGS_FIELD_NUMBER: _ClassVar[int]
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
     accessMode: _common_pb2.Bits
     updateTimestamps: bool
     includeRealContentHash: bool
-    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ...) -> None: ...
+    withObjectAttributes: bool
+    withObjectTags: bool
+    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ..., withObjectAttributes: _Optional[bool] = ..., withObjectTags: _Optional[bool] = ...) -> None: ...
 
 class GetStatusPRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -1,0 +1,133 @@
+"""What an object has besides its bytes, and the extended attributes in which the namespace keeps that; pure.
+
+The content type and the tags have the names and formats of Alluxio 2.9. Any client may set extended attributes, so
+values that could not be sent in a request are left out.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Mapping
+from html import escape
+
+from msgspec import Struct, field
+
+CONTENT_TYPE = "s3_content_type"
+TAGS = "s3_tags"  # the document <Tagging>
+HEADERS = "s3_headers"  # JSON: user metadata, Cache-Control and the like
+OF_OBJECT = (CONTENT_TYPE, HEADERS, TAGS)
+
+KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
+USER_PREFIX = "x-amz-meta-"
+_HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
+_HEADER_VALUE = re.compile("[\t -~\x80-\xff]*")
+
+
+class Attributes(Struct, frozen=True):
+    """The attributes of an object.
+
+    headers   `content-type` and those of `KEPT_HEADERS`
+    metadata  by names in lower case, without the service's prefix
+    tags      None: they were not requested, or the service has none
+    """
+
+    headers: Mapping[str, str] = field(default_factory=dict)
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    tags: Mapping[str, str] | None = None
+
+
+NO_ATTRIBUTES = Attributes()
+
+
+def of_object(xattr: Mapping[str, bytes] | None) -> dict[str, bytes]:
+    """Return those of a file's extended attributes that go into a bucket with it."""
+    return {name: xattr[name] for name in OF_OBJECT if xattr.get(name)} if xattr else {}
+
+
+def of_xattr(xattr: Mapping[str, bytes]) -> Attributes:
+    """Return the attributes with which a file is stored."""
+    if not xattr:
+        return NO_ATTRIBUTES
+    kept = {name: _in_ascii(value) for name, value in headers_of(xattr).items()}
+    return Attributes(
+        {name: value for name, value in kept.items() if not name.startswith(USER_PREFIX)},
+        {name.removeprefix(USER_PREFIX): value for name, value in kept.items() if name.startswith(USER_PREFIX)},
+        tags_of(xattr) or None,
+    )
+
+
+def as_xattr(attributes: Attributes) -> dict[str, bytes]:
+    """Return the extended attributes for those of an object; an empty value clears an earlier one."""
+    kept = {USER_PREFIX + name: value for name, value in attributes.metadata.items()} | dict(attributes.headers)
+    xattr = {CONTENT_TYPE: kept.pop("content-type", "").encode("latin-1", "replace")}
+    xattr[HEADERS] = json.dumps(kept).encode() if kept else b""
+    if attributes.tags is not None:
+        xattr[TAGS] = tagging(attributes.tags)
+    return xattr
+
+
+def headers_of(xattr: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the content type, the other kept headers and the user metadata, as the headers of S3."""
+    found: dict[str, str] = {}
+    try:
+        stored = json.loads(xattr[HEADERS]) if xattr.get(HEADERS) else {}
+    except (ValueError, RecursionError):
+        stored = {}
+    for name, value in stored.items() if isinstance(stored, dict) else ():
+        is_kept = name in KEPT_HEADERS or (name.startswith(USER_PREFIX) and _HEADER_NAME.fullmatch(name))
+        if is_kept and isinstance(value, str) and is_header_value(value):
+            found[name] = value
+    content_type = xattr.get(CONTENT_TYPE, b"").decode("latin-1")
+    if content_type and is_header_value(content_type):
+        found["content-type"] = content_type
+    return found
+
+
+def is_header_value(text: str) -> bool:
+    """Return whether a text stays one value in a request or response."""
+    return _HEADER_VALUE.fullmatch(text) is not None
+
+
+def tags_of(xattr: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the tags in a file's extended attributes."""
+    return tags_in(xattr[TAGS]) if xattr.get(TAGS) else {}
+
+
+def tags_in(document: bytes) -> dict[str, str]:
+    """Return the elements <Tag> of a document, as S3 and Azure write them; none if it is invalid."""
+    # Imported late: few files have tags, and every client imports this module.
+    from defusedxml.ElementTree import fromstring
+
+    try:
+        tags = fromstring(document, forbid_dtd=True).findall(".//{*}Tag")
+    except (SyntaxError, ValueError, LookupError):
+        return {}
+    return {key: tag.findtext("{*}Value") or "" for tag in tags if (key := tag.findtext("{*}Key"))}
+
+
+def tagging(tags: Mapping[str, str], root: str = "Tagging") -> bytes:
+    """Return the document with these tags; empty if there are none."""
+    return f"<{root}>{tag_set(tags)}</{root}>".encode() if tags else b""
+
+
+def tag_set(tags: Mapping[str, str]) -> str:
+    """Return the element <TagSet>."""
+    each = (
+        f"<Tag><Key>{escape(key, quote=False)}</Key><Value>{escape(value, quote=False)}</Value></Tag>"
+        for key, value in sorted(tags.items())
+    )
+    return f"<TagSet>{''.join(each)}</TagSet>"
+
+
+def _in_ascii(value: str) -> str:
+    """Return a header's value as buckets accept it: other bytes than ASCII are encoded as RFC 2047 specifies."""
+    if value.isascii():
+        return value.strip(" \t")
+    raw = value.encode("latin-1")
+    try:
+        raw.decode()
+    except UnicodeDecodeError:
+        raw = value.encode()
+    return f"=?UTF-8?B?{base64.b64encode(raw).decode()}?="
