@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from pyalluxio.errors import AlreadyExists, DirectoryNotEmpty, InvalidArgument, UfsFileDoesNotExist
+from pyalluxio.ufs import Condition
 from pyalluxio.ufs.interface import (
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
@@ -68,7 +69,7 @@ class MemoryUfs(Ufs):
             await self.make_directory(parent)
         elif parent not in self._nodes:
             raise UfsFileDoesNotExist(f"Under storage path {parent} does not exist.")
-        return _MemoryWriter(lambda data, only_new: self._publish(where, data, options, only_new))
+        return _MemoryWriter(lambda data, condition: self._publish(where, data, options, condition))
 
     async def make_directory(self, path: str, options: MkdirOptions = DEFAULT_DIRECTORY) -> bool:
         where = _plain(path)
@@ -113,13 +114,15 @@ class MemoryUfs(Ufs):
             del self._nodes[where]
         return True
 
-    async def rename_file(self, source: str, target: str) -> None:
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
         old, new = _plain(source), _plain(target)
         node = self._file(old)
         self._directory(_parent(new))
         there = self._nodes.get(new)
         if there is not None and there.is_directory:
             raise AlreadyExists(f"Cannot rename {old} to {new}: the target is a directory.")
+        if condition is not None:
+            condition.check(new, None if there is None else _content_hash(there))
         del self._nodes[old]
         self._nodes[new] = node
 
@@ -143,13 +146,13 @@ class MemoryUfs(Ufs):
     async def space(self) -> tuple[int, int]:
         return _CAPACITY_BYTES, sum(len(node.data) for node in self._nodes.values())
 
-    def _publish(self, path: str, data: bytes, options: CreateOptions, only_new: bool) -> str:
+    def _publish(self, path: str, data: bytes, options: CreateOptions, condition: Condition | None) -> str:
         self._directory(_parent(path))
         there = self._nodes.get(path)
         if there is not None and there.is_directory:
             raise AlreadyExists(f"Cannot write {path}: it is a directory.")
-        if there is not None and only_new:
-            raise AlreadyExists(f"{path} exists in the under storage.")
+        if condition is not None:
+            condition.check(path, None if there is None else _content_hash(there))
         node = _Node(False, options.owner, options.group, options.mode & 0o777, self._now_ms(), data)
         self._nodes[path] = node
         return _content_hash(node)
@@ -196,15 +199,15 @@ class _MemoryReader(UfsReader):
 
 
 class _MemoryWriter(UfsWriter):
-    def __init__(self, publish: Callable[[bytes, bool], str]) -> None:
+    def __init__(self, publish: Callable[[bytes, Condition | None], str]) -> None:
         self._publish = publish
         self._data = bytearray()
 
     async def write(self, data: bytes | memoryview) -> None:
         self._data += data
 
-    async def close(self, *, only_new: bool = False) -> str | None:
-        return self._publish(bytes(self._data), only_new)
+    async def close(self, *, condition: Condition | None = None) -> str | None:
+        return self._publish(bytes(self._data), condition)
 
     async def abort(self) -> None:
         self._data.clear()

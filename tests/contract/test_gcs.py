@@ -27,7 +27,7 @@ from tests.s3_server import KEY_ID, SECRET, S3Server
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsFileDoesNotExist
-from pyalluxio.ufs import Ufs
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, Ufs
 from pyalluxio.ufs.gcs.gcs import GcsObjects
 
 NO_GENERATION = "x-goog-if-generation-match"
@@ -41,6 +41,8 @@ def google(s3: S3Server) -> Iterator[OddService]:
         headers = {name.replace("x-goog-", "x-amz-"): text for name, text in request.headers.items()}
         if request.headers.get(NO_GENERATION) == "0":
             headers["if-none-match"] = "*"
+        elif NO_GENERATION in request.headers:
+            headers["if-match"] = request.headers[NO_GENERATION]
         for name in ("authorization", "host"):
             headers.pop(name, None)
         _, mark, query = request.target.partition("?")
@@ -48,9 +50,12 @@ def google(s3: S3Server) -> Iterator[OddService]:
         signed = AWSRequest(request.method, s3.endpoint + target, headers, request.body)
         S3SigV4Auth(Credentials(KEY_ID, SECRET), "s3", "us-east-1").add_auth(signed)
         headers = {name.lower(): text for name, text in signed.headers.items()}
-        return service.forwarded(
+        answer = service.forwarded(
             replace(request, target=target, headers={**headers, "host": urlsplit(s3.endpoint).netloc})
         )
+        # The ETag stands in for the generation.
+        etag = next((text for name, text in answer.headers.items() if name.lower() == "etag"), "")
+        return replace(answer, headers={**answer.headers, "x-goog-generation": etag})
 
     with odd_service(s3.endpoint) as service:
         service.serve(lambda _: True, translated)
@@ -61,6 +66,25 @@ def google(s3: S3Server) -> Iterator[OddService]:
 def options(google: OddService, tmp_path: Path) -> dict[str, str]:
     account = write_account(tmp_path, google.endpoint)
     return {"fs.gcs.credential.path": str(account), "fs.gs.storage.root.url": google.endpoint}
+
+
+async def test_a_repeated_conditional_write_has_not_lost(s3: S3Server, google: OddService, tmp_path: Path) -> None:
+    """The first attempt has stored the object: a commit that is reported as lost would be made twice."""
+    root, failures = f"gs://{s3.new_bucket()}", [503, 200, 503]
+
+    def lose_reply(request: Request, answer: Answer) -> Answer:
+        return answer if failures.pop() == 200 else Answer(503)
+
+    with odd_service(google.endpoint) as odd:
+        odd.change(lambda request: request.method == "PUT", lose_reply, times=len(failures))
+        account = write_account(tmp_path, odd.endpoint)
+        store = ufs.open(root, {"fs.gcs.credential.path": str(account), "fs.gs.storage.root.url": odd.endpoint})
+        first = await store.write(f"{root}/f", b"1", condition=ABSENT)
+        assert first is not None
+        await store.write(f"{root}/f", b"2", condition=Condition(first.content_hash))
+        with pytest.raises(ConditionFailed):
+            await store.write(f"{root}/f", b"2", condition=ABSENT)
+        assert not failures and await store.read(f"{root}/f", 0, 9) == b"2"
 
 
 class TestGcsUfs(test_ufs.UfsContract):

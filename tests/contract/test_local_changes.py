@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.ufs import CreateOptions
+from pyalluxio.ufs import ABSENT, CreateOptions
 from pyalluxio.ufs.local import names
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.writing import WRITE_BEHIND_BYTES
@@ -75,7 +75,7 @@ async def test_a_file_that_has_its_name_counts_as_written(
     await writer.write(b"data")
     give_name = getattr(os, step)
     monkeypatch.setattr(os, step, lambda *paths: give_name(*paths) or (tmp_path / "disk").replace(tmp_path / "away"))
-    await writer.close(only_new=step == "link")
+    await writer.close(condition=ABSENT if step == "link" else None)
     assert (tmp_path / "away/file").read_bytes() == b"data"
 
 

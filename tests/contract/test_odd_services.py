@@ -20,7 +20,7 @@ from tests.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
-from pyalluxio.ufs import CreateOptions, Ufs
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.s3 import multipart
 from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
@@ -86,7 +86,7 @@ class TestPoorS3Ufs(test_ufs.TestS3Ufs):
 
     @pytest.fixture
     async def store(self, root: str, s3: S3Server, odd: OddService) -> AsyncIterator[Ufs]:
-        for name in ("if-none-match", "x-amz-copy-source-if-match"):
+        for name in ("if-none-match", "if-match", "x-amz-copy-source-if-match"):
             odd.answer(lambda request, name=name: name in request.headers, s3_error(501, "NotImplemented"))
         odd.answer(copies_a_part, s3_error(501, "NotImplemented"))
         odd.answer(lambda request: "delete" in request.query, s3_error(405, "MethodNotAllowed"))
@@ -286,11 +286,47 @@ async def test_a_service_without_conditions(store: Ufs, odd: OddService, s3: S3S
 async def test_the_answer_to_a_condition_is_lost(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
     """The repeated request finds the object of the first one: a folder could not be renamed, since it "exists"."""
     s3.put(bucket, "old/f")
-    is_conditional = lambda request: "if-none-match" in request.headers  # noqa: E731
+    is_conditional = lambda request: "if-none-match" in request.headers and "_probe" not in request.path  # noqa: E731
     odd.change(is_conditional, lambda request, answer: s3_error(503, "SlowDown"), times=1)
     await store.rename_directory("/old", "/new")
     assert s3.keys(bucket) == ["new/f"]
     assert len(odd.seen(is_conditional)) == 2
+
+
+def has_condition(request: Request) -> bool:
+    return "if-none-match" in request.headers or "if-match" in request.headers
+
+
+async def test_a_service_that_ignores_conditions(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    """It answers 200 and replaces the object, so that trusting it would lose data without a trace."""
+
+    def ignoring(request: Request) -> Answer:
+        headers = {name: text for name, text in request.headers.items() if not name.startswith("if-")}
+        return odd.forwarded(replace(request, headers=headers))
+
+    odd.serve(has_condition, ignoring)
+    s3.put(bucket, "f", b"theirs")
+    for condition in (ABSENT, Condition("0" * 32)) * 2:
+        with pytest.raises(ConditionFailed):
+            await store.write("/f", b"ours", condition=condition)
+    assert s3.keys(bucket) == ["f"] and await store.read("/f", 0, 9) == b"theirs"
+    assert caplog.text.count("cannot decide") == 2
+
+
+async def test_amazon_gets_the_condition_with_every_kind_of_write(odd: OddService, s3: S3Server, bucket: str) -> None:
+    """A comparison before the request has a gap. A 409 only means that another write was under way."""
+    limits = PartLimits(streamed=Cut(5 * MIB))
+    async with opened(bucket, s3, odd, Service(limits, decides_conditions=True)) as store:
+        odd.answer(has_condition, s3_error(409, "ConditionalRequestConflict"), times=1)
+        small = await store.write("/small", b"x", condition=ABSENT)
+        assert small is not None
+        await store.write("/large", bytes(5 * MIB + 1), condition=ABSENT)
+        await store.write("/other", b"y")
+        await store.rename_file("/other", "/small", condition=Condition(small.content_hash))
+    sent = [(request.method, request.path.rpartition("/")[2]) for request in odd.seen(has_condition)]
+    assert sent == [("PUT", "small"), ("PUT", "small"), ("POST", "large"), ("PUT", "small")]
 
 
 @pytest.mark.parametrize("code", ["MissingArgument", "MissingContentMD5", "InvalidRequest"])

@@ -38,7 +38,7 @@ from pyalluxio.errors import (
     UfsFileChanged,
     UfsFileDoesNotExist,
 )
-from pyalluxio.ufs import CreateOptions, MkdirOptions, Ufs
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
@@ -150,17 +150,34 @@ class UfsContract:
             await writer.write(b"o" * size)
             if name == "free":
                 expected_hash = await writer.expected_hash()
-                content_hash = await writer.close(only_new=True)
+                content_hash = await writer.close(condition=ABSENT)
                 assert expected_hash == (content_hash if self.predicts_hashes else None)
                 continue
             await put(store, f"{root}/taken", b"theirs")
-            with pytest.raises(AlreadyExists):
-                await writer.close(only_new=True)
+            with pytest.raises(ConditionFailed):
+                await writer.close(condition=ABSENT)
             await writer.abort()
         children = await store.list(root)
         assert children is not None and [child.name for child in children] == ["free", "taken"]
         assert (children[0].length_bytes, children[0].content_hash) == (size, content_hash)
         assert await store.read(f"{root}/taken", 0, 99) == b"theirs"
+
+    async def test_only_the_expected_version_is_replaced(self, store: Ufs, root: str) -> None:
+        """Otherwise a writer that has read an older version would undo another program's change."""
+        first = Condition(await put(store, f"{root}/f", b"1"))
+        second = await store.write(f"{root}/f", b"22", condition=first)
+        assert second is not None
+        await put(store, f"{root}/source", b"4444")
+        for name, condition in (("f", first), ("f", ABSENT), ("missing", first)):
+            with pytest.raises(ConditionFailed):
+                await store.write(f"{root}/{name}", b"22", condition=condition)  # equal bytes are no excuse
+            with pytest.raises(ConditionFailed):
+                await store.rename_file(f"{root}/source", f"{root}/{name}", condition=condition)
+        assert await store.read(f"{root}/f", 0, 9) == b"22"
+        await store.rename_file(f"{root}/source", f"{root}/f", condition=Condition(second.content_hash))
+        await store.rename_file(f"{root}/f", f"{root}/free", condition=ABSENT)
+        assert [child.name for child in await store.list(root) or ()] == ["free"]
+        assert await store.read(f"{root}/free", 0, 9) == b"4444"
 
     async def test_a_redirected_file_gets_the_new_name_or_keeps_the_old(self, store: Ufs, root: str) -> None:
         """The name and mode of an object are known only when its last part has been written."""
@@ -785,9 +802,9 @@ async def test_a_new_file_on_a_share(
     if is_taken:
         (tmp_path / "file").write_bytes(b"theirs")
         with pytest.raises(AlreadyExists):
-            await writer.close(only_new=True)
+            await writer.close(condition=ABSENT)
     else:
-        await writer.close(only_new=True)
+        await writer.close(condition=ABSENT)
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"theirs" if is_taken else b"ours"]
 
 

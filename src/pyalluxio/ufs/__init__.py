@@ -1,6 +1,9 @@
 """Under storage: one interface, one implementation for each kind of store."""
 
 from pyalluxio.ufs.interface import (
+    ABSENT,
+    Condition,
+    ConditionFailed,
     CreateOptions,
     MkdirOptions,
     Ufs,
@@ -10,4 +13,16 @@ from pyalluxio.ufs.interface import (
 )
 from pyalluxio.ufs.registry import open, register  # noqa: A004
 
-__all__ = ["CreateOptions", "MkdirOptions", "Ufs", "UfsReader", "UfsStatus", "UfsWriter", "open", "register"]
+__all__ = [
+    "ABSENT",
+    "Condition",
+    "ConditionFailed",
+    "CreateOptions",
+    "MkdirOptions",
+    "Ufs",
+    "UfsReader",
+    "UfsStatus",
+    "UfsWriter",
+    "open",
+    "register",
+]

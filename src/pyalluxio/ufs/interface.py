@@ -6,11 +6,15 @@ Rules for every implementation (`tests/contract/test_ufs.py` checks them):
 - A missing path is a normal result of queries and deletions (`status`, `list`, `delete_file`), and
   `UfsFileDoesNotExist` where its content or attributes are needed.
 - A file appears under its name complete or not at all: its content becomes visible when the writer is closed.
+- A `Condition` is decided by the store in the step that gives a file its name. A store that cannot do that compares
+  right before this step, and calls `warn_of_gap`.
 - Errors are `UfsFileDoesNotExist`, `UfsAccessDenied`, `AlreadyExists`, `DirectoryNotEmpty`; the rest is `UfsError`.
 """
 
 from __future__ import annotations
 
+import functools
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from operator import itemgetter
@@ -18,7 +22,9 @@ from types import TracebackType
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, AlreadyExists, UfsError, UfsFileDoesNotExist
+
+log = logging.getLogger(__name__)
 
 MODE_UNKNOWN = -1
 PAGE_ENTRIES = 1000
@@ -55,6 +61,47 @@ class TreePage(Struct):
 
     entries: Entries = field(default_factory=list)
     unreadable: dict[str, str] = field(default_factory=dict)
+
+
+class ConditionFailed(AlreadyExists):
+    """A `Condition` does not hold; nothing was changed."""
+
+
+class Condition(Struct, frozen=True, gc=False):
+    """What must be at a path for a write to take place.
+
+    content_hash  the file with this hash, as in `UfsStatus`; None: no file, see `ABSENT`
+    """
+
+    content_hash: str | None = None
+
+    def check(self, path: str, current_hash: str | None) -> None:
+        """Raise ConditionFailed unless this holds for the file with that hash; None stands for no file."""
+        if current_hash != self.content_hash:
+            raise self.failure(path)
+
+    def failure(self, path: str) -> ConditionFailed:
+        if self.content_hash is None:
+            return ConditionFailed(f"{path} exists in the under storage.")
+        return ConditionFailed(f"{path} is no longer version {self.content_hash} in the under storage.")
+
+
+ABSENT = Condition()
+
+
+def warn_of_gap(store: str, condition: Condition) -> None:
+    """Log that a store does not decide this kind of condition; once for each store and kind."""
+    _warn_of_gap(store, "create only if absent" if condition == ABSENT else "replace only this version")
+
+
+@functools.lru_cache(maxsize=1024)
+def _warn_of_gap(store: str, kind: str) -> None:
+    log.warning(
+        '%s cannot decide "%s" in one step. The file is compared right before it is written, so a version that another '
+        "program writes in between is lost. Send all writers of such files through the cluster.",
+        store,
+        kind,
+    )
 
 
 class CreateOptions(Struct, frozen=True):
@@ -140,10 +187,10 @@ class UfsWriter(ABC):
         return None
 
     @abstractmethod
-    async def close(self, *, only_new: bool = False) -> str | None:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
         """Publish the file, replacing one of the same name, durably; return its content hash if the store has one.
 
-        Raises:   AlreadyExists: with `only_new`, if the name is taken. The content is then discarded.
+        Raises:   ConditionFailed; the caller then aborts the writer.
         """
 
     @abstractmethod
@@ -281,12 +328,14 @@ class Ufs(ABC):
     async def create(self, path: str, options: CreateOptions = DEFAULT_FILE) -> UfsWriter:
         """Create a file and return its writer; without `create_parents` a missing parent raises UfsFileDoesNotExist."""
 
-    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
+    async def write(
+        self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE, *, condition: Condition | None = None
+    ) -> UfsStatus | None:
         """Store a whole file, like `create`; return its status, None if it was deleted right away."""
         writer = await self.create(path, options)
         try:
             await writer.write(data)
-            await writer.close()
+            await writer.close(condition=condition)
         except BaseException:
             await writer.abort()
             raise
@@ -308,8 +357,13 @@ class Ufs(ABC):
         """
 
     @abstractmethod
-    async def rename_file(self, source: str, target: str) -> None:
-        """Move a file over `target`, replacing a file there."""
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
+        """Move a file over `target`, replacing a file there.
+
+        In a bucket, a target with the content hash of the source counts as the copy of an interrupted call.
+
+        Raises:   ConditionFailed: for the target; the source stays.
+        """
 
     @abstractmethod
     async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:

@@ -13,7 +13,8 @@ import zlib
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist
+from pyalluxio.ufs import Condition
 from pyalluxio.ufs.interface import Ufs, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_unchanged
@@ -56,9 +57,9 @@ class Bucket:
         found = self.objects.get(key)
         return None if found is None else found.data
 
-    def store(self, key: str, data: bytes, *, only_new: bool = False) -> str:
-        if only_new and key in self.objects:
-            raise AlreadyExists(f"{key} exists in the under storage, or changed meanwhile.")
+    def store(self, key: str, data: bytes, *, condition: Condition | None = None) -> str:
+        if condition is not None:
+            condition.check(key, self.objects[key].stored.content_hash if key in self.objects else None)
         content_hash = f"{zlib.crc32(data):08x}{len(data):x}"
         now_ms = int((EPOCH_S + UPTIME_S + self._cluster.now_s) * 1000)
         self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
@@ -148,18 +149,18 @@ class SimObjects(Objects):
         found = await self._bucket.request(lambda: self._bucket.objects.get(key))
         return None if found is None else _Download(self._bucket, found, offset, length)
 
-    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
-        return await self._bucket.request(lambda: self._bucket.store(key, data, only_new=only_new))
+    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+        return await self._bucket.request(lambda: self._bucket.store(key, data, condition=condition))
 
     async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
         return _Upload(self._bucket, key)
 
-    async def copy(self, source: Stored, target: str) -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
         def copy() -> None:
             found = self._bucket.objects.get(source.key)
             if found is None:
                 raise UfsFileDoesNotExist(f"Under storage path {source.key} does not exist.")
-            self._bucket.store(target, found.data)
+            self._bucket.store(target, found.data, condition=condition)
 
         await self._bucket.request(copy)
 
@@ -227,11 +228,11 @@ class _Upload(UfsWriter):
         if len(self._data) // PART_BYTES > parts:
             await self._bucket.request(tuple)
 
-    async def close(self, *, only_new: bool = False) -> str | None:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
         # Like the real writers, it aborts the upload if that cannot be completed.
         try:
             return await self._bucket.request(
-                lambda: self._bucket.store(self._key, bytes(self._data), only_new=only_new)
+                lambda: self._bucket.store(self._key, bytes(self._data), condition=condition)
             )
         finally:
             await self.abort()

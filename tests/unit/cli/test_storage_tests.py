@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.cli.storage.contract import TESTS
 from pyalluxio.conf import Configuration
-from pyalluxio.ufs import registry
+from pyalluxio.ufs import Condition, registry
 from pyalluxio.ufs.interface import Ufs
 from pyalluxio.ufs.local.local import LocalUfs
 from tests.s3_server import S3Server
@@ -48,7 +48,7 @@ def test_a_bucket_with_the_options_of_a_mount(alluxio: Run, s3: S3Server) -> Non
 class Forgetful(LocalUfs):
     """A storage whose renames only create the new name, as of some gateways."""
 
-    async def rename_file(self, source: str, target: str) -> None:
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
         await (await self.create(target)).close()
 
 

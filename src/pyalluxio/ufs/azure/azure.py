@@ -62,7 +62,9 @@ class AzureObjects(ObstoreObjects):
         self, settings: AzureSettings, copy_silence_s: float = COPY_SILENCE_S, read_timeout_s: float = READ_TIMEOUT_S
     ) -> None:
         permissions = Permissions("", "", 0o700)
-        super().__init__(settings.type_name, settings.place, self._open, permissions, self._open_patiently)
+        super().__init__(
+            settings.type_name, settings.place, self._open, permissions, self._open_patiently, self._open_once
+        )
         self._settings = settings
         self._copy_silence_s = copy_silence_s
         self._read_timeout_s = read_timeout_s
@@ -74,17 +76,22 @@ class AzureObjects(ObstoreObjects):
     def _open(self) -> Any:
         return self._opened(self._settings.container)
 
-    def _open_patiently(self) -> Any:
-        return self._opened(
-            self._settings.container, read_timeout_s=upload_timeout_s(UPLOADED_BYTES, self._read_timeout_s)
-        )
+    def _open_patiently(self, retries: Any = None) -> Any:
+        timeout_s = upload_timeout_s(UPLOADED_BYTES, self._read_timeout_s)
+        return self._opened(self._settings.container, read_timeout_s=timeout_s, retries=retries)
 
-    def _opened(self, container: str, path: str = "", read_timeout_s: float | None = None) -> Any:
+    def _open_once(self) -> Any:
+        return self._open_patiently({"max_retries": 0})
+
+    def _opened(self, container: str, path: str = "", read_timeout_s: float | None = None, retries: Any = None) -> Any:
         from obstore.store import AzureStore
 
         config: Any = {**self._settings.config, "endpoint": self._settings.config["endpoint"] + path}
         return AzureStore(
-            container, config=config, client_options=client_options(read_timeout_s or self._read_timeout_s)
+            container,
+            config=config,
+            client_options=client_options(read_timeout_s or self._read_timeout_s),
+            retry_config=retries,
         )
 
     async def _ask(
@@ -185,15 +192,12 @@ class AzureObjects(ObstoreObjects):
 
     # --- copies ----------------------------------------------------------------------------------------------------
 
-    async def copy(self, source: Stored, target: str) -> None:
-        if not is_path(source.key):
-            await self._keys.copy(source, target)
-            return
-        if not await self._begin_copy(source.key, target):
+    async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
+        if not await self._begin_copy(source.key, target, overwrite):
             # An interrupted master has begun a copy, perhaps of another version. This one follows in any case.
             with contextlib.suppress(UfsError):
                 await self._end_copy(source, target)
-            if not await self._begin_copy(source.key, target):
+            if not await self._begin_copy(source.key, target, overwrite):
                 raise UfsError(f"{self._place.bucket}/{target} is the target of another copy: try again later.")
         await self._end_copy(source, target)
 
@@ -203,13 +207,18 @@ class AzureObjects(ObstoreObjects):
         copied_from = unquote(urlsplit(found.get("x-ms-copy-source", "")).path)
         return copied_from.endswith(f"/{self._place.bucket}/{source.key}") or await super().is_copy(source, target)
 
-    async def _begin_copy(self, source: str, target: str) -> bool:
+    async def _begin_copy(self, source: str, target: str, overwrite: bool) -> bool:
         """Return False if the target still waits for another copy."""
         try:
-            await obstore.copy_async(await self._store(), source, target)
+            await obstore.copy_async(await self._store(), source, target, overwrite=overwrite)
         except Exception as error:
             if code_of(error) == "PendingCopyOperation":
                 return False
+            if (
+                code_of(error) == "BlobAlreadyExists"
+                and (await self._look_at(target) or {}).get("x-ms-copy-status") == "pending"
+            ):
+                return False  # perhaps the copy of this request, which obstore has repeated
             raise await self._explained(error, source) from None
         return True
 

@@ -43,7 +43,7 @@ class GcsObjects(ObstoreObjects):
             )
         place = Place("Google Cloud Storage", bucket, self._endpoint.partition("://")[2], ACCOUNT, "the network")
         permissions = Permissions("", "", mode(conf, "alluxio.underfs.gcs.default.mode"))
-        super().__init__("gcs", place, self._open, permissions, self._open_patiently)
+        super().__init__("gcs", place, self._open, permissions, self._open_patiently, self._open_once)
         self._unusual_keys = self._keys = GcsRequests(self._endpoint, place, self._opened)
 
     def _open(self) -> Any:
@@ -52,13 +52,16 @@ class GcsObjects(ObstoreObjects):
     def _open_patiently(self) -> Any:
         return self._opened(self._endpoint, self._bucket, upload_timeout_s(UPLOADED_BYTES))
 
-    def _opened(self, address: str, bucket: str, read_timeout_s: float = READ_TIMEOUT_S) -> Any:
+    def _open_once(self) -> Any:
+        return self._opened(self._endpoint, self._bucket, upload_timeout_s(UPLOADED_BYTES), {"max_retries": 0})
+
+    def _opened(self, address: str, bucket: str, read_timeout_s: float = READ_TIMEOUT_S, retries: Any = None) -> Any:
         from obstore.store import GCSStore
 
         config: Any = {"base_url": address}
         if self._account:
             config["application_credentials"] = self._account
-        return GCSStore(bucket, config=config, client_options=client_options(read_timeout_s))
+        return GCSStore(bucket, config=config, client_options=client_options(read_timeout_s), retry_config=retries)
 
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)

@@ -21,9 +21,11 @@ from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsFi
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.hdfs.errors import translated
 from pyalluxio.ufs.interface import (
+    ABSENT,
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
     PAGE_ENTRIES,
+    Condition,
     Confirm,
     CreateOptions,
     Entries,
@@ -32,6 +34,7 @@ from pyalluxio.ufs.interface import (
     UfsReader,
     UfsStatus,
     UfsWriter,
+    warn_of_gap,
     without_scheme,
 )
 from pyalluxio.ufs.local.names import content_hash, temporary_name
@@ -170,13 +173,15 @@ class HdfsUfs(Ufs):
 
         return await self.call(where, delete)
 
-    async def rename_file(self, source: str, target: str) -> None:
-        await self._rename(_path(source), _path(target), is_directory=False)
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
+        await self._rename(_path(source), _path(target), is_directory=False, condition=condition)
 
     async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:
         await self._rename(_path(source), _path(target), is_directory=True)
 
-    async def _rename(self, source: str, target: str, *, is_directory: bool) -> None:
+    async def _rename(
+        self, source: str, target: str, *, is_directory: bool, condition: Condition | None = None
+    ) -> None:
         def rename(client: Client) -> None:
             found = _found(client, source)
             if found is None or found.isdir is not is_directory:
@@ -185,7 +190,10 @@ class HdfsUfs(Ufs):
             there = _found(client, target)
             if there is not None and (is_directory or there.isdir):
                 raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
-            client.rename(source, target, not is_directory)
+            if is_directory:
+                client.rename(source, target, False)
+            else:
+                _rename_if(client, source, target, there, condition)
 
         await self.call(source, rename)
 
@@ -261,7 +269,7 @@ class _HdfsWriter(UfsWriter):
         assert file is not None, "written after its end"
         await self._store.call(self._path, lambda client: file.write(data))
 
-    async def close(self, *, only_new: bool = False) -> str | None:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
         file, self._file = self._file, None
         assert file is not None, "closed twice"
 
@@ -271,9 +279,7 @@ class _HdfsWriter(UfsWriter):
                 there = _found(client, self._path)
                 if there is not None and there.isdir:
                     raise AlreadyExists(f"Cannot write {self._path}: a directory has that name.")
-                if there is not None and only_new:
-                    raise AlreadyExists(f"{self._path} exists in the under storage.")
-                client.rename(self.temporary, self._path, not only_new)
+                _rename_if(client, self.temporary, self._path, there, condition)
             except BaseException:
                 with suppress(OSError, RuntimeError):
                     client.delete(self.temporary, False)
@@ -312,6 +318,21 @@ class _HdfsWriter(UfsWriter):
             return False
         self._path = where
         return True
+
+
+def _rename_if(client: Client, source: str, target: str, there: FileStatus | None, condition: Condition | None) -> None:
+    """Rename a file; `there` is what the caller has just found at the target. The NameNode only decides `ABSENT`."""
+    if condition is not None:
+        condition.check(target, None if there is None else content_hash(there.length, there.modification_time))
+        if condition != ABSENT:
+            warn_of_gap("HDFS", condition)
+    try:
+        client.rename(source, target, condition != ABSENT)
+    except (OSError, RuntimeError):
+        if condition != ABSENT or _found(client, target) is None:
+            raise
+        if _found(client, source) is not None:  # otherwise only the reply was lost
+            raise ABSENT.failure(target) from None
 
 
 def _path(path: str) -> str:

@@ -13,6 +13,7 @@ from pyalluxio.errors import (
 from pyalluxio.ufs.interface import (
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
+    Condition,
     Confirm,
     CreateOptions,
     Entries,
@@ -104,8 +105,10 @@ class LocalUfs(Ufs):
         )
         return LocalWriter(where, names[-1], descriptor, self.root)
 
-    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
-        return await self._run(write_file, local_path(path), data, options, self.root)
+    async def write(
+        self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE, *, condition: Condition | None = None
+    ) -> UfsStatus | None:
+        return await self._run(write_file, local_path(path), data, options, self.root, condition)
 
     async def publish(self, source: str, target: str, options: CreateOptions) -> UfsStatus | None:
         """Give a written file its final name, durably, in one step on a thread; return its status.
@@ -129,8 +132,8 @@ class LocalUfs(Ufs):
     async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
         return await self._change(local_deletes.delete_directory, local_path(path), recursive)
 
-    async def rename_file(self, source: str, target: str) -> None:
-        await self._change(rename_file, local_path(source), local_path(target))
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
+        await self._change(rename_file, local_path(source), local_path(target), condition)
 
     async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:
         await self._change(rename_directory, local_path(source), local_path(target))

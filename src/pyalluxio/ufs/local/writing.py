@@ -23,11 +23,14 @@ from pyalluxio.errors import (
 )
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs.interface import (
+    ABSENT,
     DEFAULT_DIRECTORY,
+    Condition,
     CreateOptions,
     MkdirOptions,
     UfsStatus,
     UfsWriter,
+    warn_of_gap,
 )
 from pyalluxio.ufs.local import local_owners as owners
 from pyalluxio.ufs.local.cross_device import move_directory, move_file
@@ -76,14 +79,14 @@ class LocalWriter(UfsWriter):
     async def expected_hash(self) -> str | None:
         return content_hash_of(await in_thread(os.fstat, self._descriptor))
 
-    async def close(self, *, only_new: bool = False) -> str | None:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
         try:
             await self._synced()
         except BaseException:
             await self.abort()
             raise
         descriptor, self._descriptor = self._descriptor, -1
-        return await in_thread(_publish, descriptor, self._temporary, self._path, self._root, only_new)
+        return await in_thread(_publish, descriptor, self._temporary, self._path, self._root, condition)
 
     async def abort(self) -> None:
         if self._descriptor >= 0:
@@ -155,7 +158,9 @@ def _sync_and_close(descriptor: int) -> None:
         os.close(descriptor)
 
 
-def write_file(path: str, data: bytes, options: CreateOptions, root: str) -> UfsStatus | None:
+def write_file(
+    path: str, data: bytes, options: CreateOptions, root: str, condition: Condition | None = None
+) -> UfsStatus | None:
     """The blocking half of `LocalUfs.write`."""
     temporary = temporary_name(path)
     descriptor = open_for_write(path, [temporary], options, root)
@@ -164,7 +169,7 @@ def write_file(path: str, data: bytes, options: CreateOptions, root: str) -> Ufs
     except OSError:
         discard(descriptor, temporary)
         raise
-    _publish(descriptor, temporary, path, root, only_new=False, is_provisional=options.is_provisional)
+    _publish(descriptor, temporary, path, root, condition, is_provisional=options.is_provisional)
     return status_of(path, root)
 
 
@@ -231,9 +236,9 @@ def _has_default_acl(path: str) -> bool:
 
 
 def _publish(
-    descriptor: int, temporary: str, path: str, root: str, only_new: bool, *, is_provisional: bool = False
+    descriptor: int, temporary: str, path: str, root: str, condition: Condition | None, *, is_provisional: bool = False
 ) -> str:
-    give_name: Callable[[str, str], None] = _rename_to_free if only_new else os.rename
+    give_name: Callable[[str, str], None] = functools.partial(_rename_if, condition)
     if not is_provisional:
         give_name = functools.partial(_name_durably, give_name)
     try:
@@ -265,22 +270,40 @@ def _name_durably(give_name: Callable[[str, str], None], source: str, target: st
         _sync_directory(folder)
 
 
+def _rename_if(condition: Condition | None, source: str, target: str) -> None:
+    if condition == ABSENT:
+        _rename_to_free(source, target)
+        return
+    if condition is not None:
+        _compare(condition, target)
+    os.rename(source, target)
+
+
+def _compare(condition: Condition, path: str) -> None:
+    """Check a condition right before a rename that cannot decide it."""
+    warn_of_gap("A folder", condition)
+    try:
+        current_hash = content_hash_of(os.stat(path))
+    except FileNotFoundError:
+        current_hash = "" if os.path.lexists(path) else None
+    condition.check(path, current_hash)
+
+
 def _rename_to_free(source: str, target: str) -> None:
     """Rename a file to a free name, in one step if the file system supports it.
 
-    Raises:   AlreadyExists: the name is taken.
+    Raises:   ConditionFailed: the name is taken.
     """
     try:
         os.link(source, target)
     except FileExistsError:
         # A network mount repeats a request whose reply was lost, and then finds the file itself.
         if not os.path.samestat(os.lstat(source), os.lstat(target)):
-            raise AlreadyExists(f"{target} exists in the under storage.") from None
+            raise ABSENT.failure(target) from None
     except OSError as error:
         if error.errno not in _NO_LINKS:
             raise
-        if os.path.lexists(target):
-            raise AlreadyExists(f"{target} exists in the under storage.") from None
+        _compare(ABSENT, target)
         os.rename(source, target)
         return
     with contextlib.suppress(OSError):  # the file already has its name
@@ -341,7 +364,7 @@ def make_directory(path: str, options: MkdirOptions, root: str) -> bool:
     return bool(missing)
 
 
-def rename_file(source: str, target: str) -> None:
+def rename_file(source: str, target: str, condition: Condition | None = None) -> None:
     if os.path.isdir(source):
         raise IsADirectoryError(errno.EISDIR, "is a directory", source)
     if os.path.isdir(target):
@@ -351,7 +374,7 @@ def rename_file(source: str, target: str) -> None:
     found = os.stat(source)  # so that an error has the source, not the target
     if is_temporary(source):
         owners.take_group(source, found, os.path.dirname(target))
-    _move(source, target, move_file)
+    _move(source, target, move_file, condition)
     if is_temporary(source):
         _sync_name(target)
 
@@ -364,10 +387,12 @@ def rename_directory(source: str, target: str) -> None:
     _move(source, target, move_directory)
 
 
-def _move(source: str, target: str, copy: Callable[[str, str, str], None]) -> None:
+def _move(source: str, target: str, copy: Callable[[str, str, str], None], condition: Condition | None = None) -> None:
     try:
-        os.rename(source, target)
+        _rename_if(condition, source, target)
     except OSError as error:
         if error.errno != errno.EXDEV:
             raise
+        if condition is not None:
+            _compare(condition, target)
         copy(source, temporary_name(target), target)

@@ -118,7 +118,7 @@ def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
             return UfsFileDoesNotExist(f"Under storage path {what} does not exist.")
         case "DirectoryIsNotEmpty":
             return DirectoryNotEmpty(f"Cannot delete {what}: the directory is not empty in the under storage.")
-        case "PreconditionFailed" | "ConditionNotMet":
+        case "PreconditionFailed" | "ConditionNotMet" | "BlobAlreadyExists":
             return AlreadyExists(f"{what} exists in the under storage, or changed meanwhile.")
         case "BadKey":
             return InvalidArgument(f"{what!r} cannot be the key of an object in {at}.")

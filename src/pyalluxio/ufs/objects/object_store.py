@@ -41,9 +41,11 @@ from pyalluxio.errors import (
 )
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs.interface import (
+    ABSENT,
     DEFAULT_DIRECTORY,
     DEFAULT_FILE,
     PAGE_ENTRIES,
+    Condition,
     Confirm,
     CreateOptions,
     Entries,
@@ -272,7 +274,7 @@ class ObjectUfs(Ufs):
         if not await self._has_below(parent):
             await self._objects.put(self._objects.marker(parent), b"")
 
-    async def rename_file(self, source: str, target: str) -> None:
+    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
         found = await self._needed(source)
         key = _writable(target)
         if key == found.key:
@@ -281,7 +283,9 @@ class ObjectUfs(Ufs):
         if (there is None or not there.length_bytes) and await self._has_below(key):
             raise AlreadyExists(f"Cannot rename {source} to {target}: the target is a directory.")
         if there is None or not _is_same(found, there):
-            await self._objects.copy(found, key)
+            if condition is not None:
+                condition.check(target, None if there is None else there.content_hash or "")
+            await self._objects.copy(found, key, condition=condition)
         if is_temporary(f"/{found.key}"):  # no other program writes these
             await self._objects.delete([found.key])
         else:
@@ -364,7 +368,7 @@ class ObjectUfs(Ufs):
                 raise UfsFileDoesNotExist(f"Under storage path {source} is not a directory.")
             if await self._objects.head(new) is not None or await self._has_below(new):
                 raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
-            await self._objects.put(sign, old.encode(), only_new=True)
+            await self._objects.put(sign, old.encode(), condition=ABSENT)
         copied: list[Stored] = []
         try:
             async for page in self._objects.pages(_below(old)):

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Sequence
 
 from msgspec import Struct
 
-from pyalluxio.ufs.interface import UfsReader, UfsWriter
+from pyalluxio.ufs.interface import Condition, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 DELETES_AT_ONCE = 16
@@ -86,8 +86,22 @@ class Objects(ABC):
         """Read an object from `offset`, None if there is none; at most `length` bytes will be read."""
 
     @abstractmethod
-    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
-        """Store an object; return its content hash. Raises AlreadyExists: `only_new`, and there is one."""
+    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+        """Store an object; return its content hash. Raises ConditionFailed."""
+
+    async def compare(self, key: str, condition: Condition) -> None:
+        """Raise ConditionFailed unless a condition holds now."""
+        found = await self.head(key)
+        condition.check(key, None if found is None else found.content_hash or "")
+
+    async def hash_if_equal(self, key: str, data: bytes) -> str | None:
+        """Return the content hash of an object if it has this content. It is read, as a hash may not be an MD5."""
+        reader = await self.open_reader(key, 0, None)
+        if reader is None:
+            return None
+        async with reader:
+            is_equal = reader.file_bytes == len(data) and await reader.read(len(data)) == data
+            return reader.content_hash if is_equal else None
 
     @abstractmethod
     async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
@@ -97,8 +111,8 @@ class Objects(ABC):
         """
 
     @abstractmethod
-    async def copy(self, source: Stored, target: str) -> None:
-        """Copy an object within the store, replacing one with the target's key."""
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
+        """Copy an object within the store, replacing one with the target's key. Raises ConditionFailed."""
 
     @abstractmethod
     async def delete(self, keys: Sequence[str]) -> None:

@@ -19,8 +19,16 @@ from typing import Any, TypeVar
 import msgspec
 import obstore
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, ConfigurationError, InvalidArgument, UfsFileDoesNotExist
-from pyalluxio.ufs.interface import UfsReader, UfsWriter
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    ConfigurationError,
+    InvalidArgument,
+    UfsError,
+    UfsFileDoesNotExist,
+)
+from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import Place, translated
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
@@ -40,6 +48,7 @@ SMALL_BYTES = 1 << 20  # sent in time over any connection
 READ_BYTES = 1 << 20
 LOOKS_AT_ONCE = 16
 PAGE_KEYS = 1000
+CONDITIONAL_RETRIES = RetryPolicy.counted(6, 100, 5_000)
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
 
 _T = TypeVar("_T")
@@ -73,6 +82,7 @@ class ObstoreObjects(Objects):
     """One bucket or container.
 
     open_for_uploads  returns a store with a timeout for uploads of `UPLOADED_BYTES`; None: `open_store` is used
+    open_unrepeated   returns such a store that never repeats a request; None: `open_store` is used
     """
 
     def __init__(
@@ -82,6 +92,7 @@ class ObstoreObjects(Objects):
         open_store: Callable[[], Any],
         permissions: Permissions,
         open_for_uploads: Callable[[], Any] | None = None,
+        open_unrepeated: Callable[[], Any] | None = None,
     ) -> None:
         self.type_name = type_name
         self._place = place
@@ -89,7 +100,8 @@ class ObstoreObjects(Objects):
         self._permissions = permissions
         self._opening: asyncio.Future[Any] | None = None
         self._open_for_uploads = open_for_uploads
-        self._opening_for_uploads: asyncio.Future[Any] | None = None
+        self._open_unrepeated = open_unrepeated
+        self._other_stores: dict[Callable[[], Any], asyncio.Future[Any]] = {}
         self._unusual_keys: UnusualKeys | None = None
 
     async def _store(self) -> Any:
@@ -104,14 +116,17 @@ class ObstoreObjects(Objects):
 
     async def _store_for(self, length_bytes: int) -> Any:
         """Return the store for an upload: a dead connection for a small one ends sooner."""
-        if self._open_for_uploads is None or length_bytes <= SMALL_BYTES:
+        return await self._other_store(None if length_bytes <= SMALL_BYTES else self._open_for_uploads)
+
+    async def _other_store(self, open_store: Callable[[], Any] | None) -> Any:
+        if open_store is None:
             return await self._store()
-        if self._opening_for_uploads is None:
-            self._opening_for_uploads = asyncio.ensure_future(asyncio.to_thread(self._open_for_uploads))
+        if open_store not in self._other_stores:
+            self._other_stores[open_store] = asyncio.ensure_future(asyncio.to_thread(open_store))
         try:
-            return await asyncio.shield(self._opening_for_uploads)
+            return await asyncio.shield(self._other_stores[open_store])
         except Exception as error:
-            self._opening_for_uploads = None
+            self._other_stores.pop(open_store, None)
             raise translated(error, self._place, self._place.bucket) from None
 
     def marker(self, directory: str) -> str:
@@ -243,26 +258,70 @@ class ObstoreObjects(Objects):
         """Return whether an object with these attributes marks a directory, although its key has no slash."""
         return False
 
-    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
+    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
         if key.endswith("/"):
             if self._unusual_keys is not None and not is_path(key[:-1]):
                 await self._unusual_keys.put_empty(key)
                 return None
             key = self.marker(key[:-1])
-        mode: Any = "create" if only_new else "overwrite"
+        if condition is not None:
+            return await self._put_if(key, data, condition)
         store = await self._store_for(len(data))
-        putting = obstore.put_async(store, key, data, mode=mode, use_multipart=False)
+        putting = obstore.put_async(store, key, data, use_multipart=False)
         result = await self._call(putting, key)
         return _hash(result["e_tag"])
+
+    async def _put_if(self, key: str, data: bytes, condition: Condition) -> str | None:
+        """Repeat the request here instead of in obstore: only after a repetition can an equal object be its own."""
+        store, retry = await self._other_store(self._open_unrepeated), Retry(CONDITIONAL_RETRIES)
+        while True:
+            try:
+                mode = await self._mode(key, condition)
+                async with asyncio.timeout(upload_timeout_s(len(data))):
+                    result = await self._call(obstore.put_async(store, key, data, mode=mode, use_multipart=False), key)
+                return _hash(result["e_tag"])
+            except (AlreadyExists, UfsFileDoesNotExist):
+                if retry.attempts and (own := await self.hash_if_equal(key, data)):
+                    return own
+                raise condition.failure(f"{self._place.bucket}/{key}") from None
+            except (UfsError, TimeoutError) as error:
+                if (pause_s := retry.delay_s()) is None:
+                    raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
+            await asyncio.sleep(pause_s)
+
+    async def _mode(self, key: str, condition: Condition) -> Any:
+        """Return obstore's form of a condition. Google Cloud compares generations, which have to be looked up."""
+        if condition == ABSENT:
+            return "create"
+        if self.type_name != "gcs":
+            return {"e_tag": f'"{condition.content_hash}"'}
+        found = await self._call(obstore.head_async(await self._store(), key), key)
+        condition.check(key, _hash(found["e_tag"]))
+        return {name: found[name] for name in ("e_tag", "version") if found[name] is not None}
+
+    async def _compare_instead(self, key: str, condition: Condition) -> None:
+        """Check a condition that obstore cannot send with a copy or an upload in parts."""
+        warn_of_gap(f"For renames and large files, the bucket {self._place.bucket}", condition)
+        await self.compare(key, condition)
 
     async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
         return _Writer(self, key)
 
-    async def copy(self, source: Stored, target: str) -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
+        if condition is not None and (condition != ABSENT or not is_path(source.key)):
+            await self._compare_instead(target, condition)
         if self._unusual_keys is not None and not is_path(source.key):
             await self._unusual_keys.copy(source, target)
-        else:
-            await self._call(obstore.copy_async(await self._store(), source.key, target), source.key)
+            return
+        try:
+            await self._copy_path(source, target, overwrite=condition != ABSENT)
+        except AlreadyExists:
+            there = await self.head(target)  # obstore repeats a request whose reply was lost
+            if there is None or not await self.is_copy(source, there):
+                raise ABSENT.failure(f"{self._place.bucket}/{target}") from None
+
+    async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
+        await self._call(obstore.copy_async(await self._store(), source.key, target, overwrite=overwrite), source.key)
 
     async def delete(self, keys: Sequence[str]) -> None:
         for key in keys:
@@ -374,14 +433,13 @@ class _Writer(UfsWriter):
             await self._objects._call(file.write(data), self._key)
             await self._objects._call(file.close() if is_last else file.write(b""), self._key)
 
-    async def close(self, *, only_new: bool = False) -> str | None:
-        # Not a condition of the request: if that is repeated after a lost reply, it would find its own object.
-        if only_new and await self._objects.head(self._key) is not None:
-            await self.abort()
-            raise AlreadyExists(f"{self._key} exists in the under storage.")
-        if self._file is None and self._buffer.length < PART_BYTES:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
+        if self._file is None and (condition is not None or self._buffer.length < PART_BYTES):
             async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data)
+                return await self._objects.put(self._key, data, condition=condition)
+        if condition is not None:
+            await (await self._begin_sending(is_last=False))
+            await self._objects._compare_instead(self._key, condition)
         await (await self._begin_sending(is_last=True))
         self._file = self._sending = None
         found = await self._objects.head(self._key)

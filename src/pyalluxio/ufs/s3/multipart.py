@@ -19,7 +19,7 @@ from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.ufs.interface import UfsWriter
+from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
@@ -150,9 +150,12 @@ class S3Requests(Protocol):
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
-    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None: ...
+    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None: ...
     async def begin_upload(self, key: str, **about: Any) -> str: ...
-    async def complete_upload(self, key: str, upload_id: str, tags: Sequence[str]) -> str | None: ...
+    async def complete_upload(
+        self, key: str, upload_id: str, tags: Sequence[str], condition: Condition | None = None
+    ) -> str | None: ...
+    async def copy_whole(self, source: Stored, target: str, condition: Condition | None, **arguments: Any) -> None: ...
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
 
 
@@ -223,14 +226,12 @@ class S3Writer(UfsWriter):
         """Return Amazon's ETag for this content; it is wrong in a bucket that encrypts with KMS."""
         return await self._buffer.md5() if self._upload_id is None else hash_of_parts(await self._all_parts())
 
-    async def close(self, *, only_new: bool = False) -> str | None:
+    async def close(self, *, condition: Condition | None = None) -> str | None:
         if self._upload_id is None:
             async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data, only_new=only_new)
+                return await self._objects.put(self._key, data, condition=condition)
         tags = await self._all_parts()
-        if only_new and await self._objects.head(self._key) is not None:
-            raise AlreadyExists(f"{self._key} exists in the under storage.")
-        content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags)
+        content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags, condition)
         self._upload_id = None
         return content_hash
 
@@ -248,7 +249,13 @@ class S3Writer(UfsWriter):
 
 
 async def copy_object(
-    objects: S3Requests, limits: PartLimits, source: Stored, target: str, *, can_copy_parts: bool
+    objects: S3Requests,
+    limits: PartLimits,
+    source: Stored,
+    target: str,
+    condition: Condition | None,
+    *,
+    can_copy_parts: bool,
 ) -> None:
     """Copy an object within its bucket, replacing one with the target's key. No data passes through this machine.
 
@@ -256,33 +263,28 @@ async def copy_object(
     were uploaded here in parts, since they keep their content hash that way. Services have different limits for copies
     in one request, and some cannot copy parts: if one of the two is refused, the other is tried.
 
-    Raises:   AlreadyExists: the object changed meanwhile.
+    Raises:   AlreadyExists: the object changed meanwhile.  ConditionFailed: for the target.
     """
     length_bytes = source.length_bytes
     if not can_copy_parts or not length_bytes:
-        return await _copy_whole(objects, limits, source, target)
+        return await _copy_whole(objects, limits, source, target, condition)
     preferred, fallback = _copy_whole, _copy_parts
     if length_bytes > limits.copied_max_bytes or limits.is_uploaded_here(length_bytes, source.content_hash):
         preferred, fallback = _copy_parts, _copy_whole
     try:
-        await preferred(objects, limits, source, target)
+        await preferred(objects, limits, source, target, condition)
     except (NotOffered, InvalidArgument):
-        await fallback(objects, limits, source, target)
+        await fallback(objects, limits, source, target, condition)
 
 
 def _condition(source: Stored) -> dict[str, str]:
     return {"CopySourceIfMatch": f'"{source.content_hash}"'} if source.content_hash else {}
 
 
-async def _copy_whole(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
-    request = functools.partial(
-        objects.ask,
-        "copy_object",
-        source.key,
-        Key=target,
-        CopySource=objects.place_of(source.key),
-        **objects.encryption,
-    )
+async def _copy_whole(
+    objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
+) -> None:
+    request = functools.partial(objects.copy_whole, source, target, condition)
     try:
         await request(**_condition(source))
     except NotOffered:
@@ -295,7 +297,9 @@ async def _copy_whole(objects: S3Requests, limits: PartLimits, source: Stored, t
         await request()
 
 
-async def _copy_parts(objects: S3Requests, limits: PartLimits, source: Stored, target: str) -> None:
+async def _copy_parts(
+    objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
+) -> None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
     upload_id = await objects.begin_upload(target, **{name: about[name] for name in _KEPT if about.get(name)})
@@ -333,7 +337,7 @@ async def _copy_parts(objects: S3Requests, limits: PartLimits, source: Stored, t
     parts = [functools.partial(copy_part_patiently, number, *ends) for number, ends in ranges]
     try:
         tags = await in_parallel(parts, COPIED_PARTS_AT_ONCE)
-        content_hash = await objects.complete_upload(target, upload_id, tags)
+        content_hash = await objects.complete_upload(target, upload_id, tags, condition)
     except BaseException:
         await objects.abort_upload(target, upload_id)
         raise

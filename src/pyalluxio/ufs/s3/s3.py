@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import hashlib
 import logging
 import re
 from collections.abc import AsyncIterator, Sequence
@@ -19,12 +18,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, UfsFileDoesNotExist
-from pyalluxio.ufs.interface import UfsWriter
+from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist
+from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
+from pyalluxio.ufs.s3.conditions import ConditionalWrites
 from pyalluxio.ufs.s3.connection import EXPRESS, Connection, connect, located
 from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
@@ -57,10 +57,10 @@ class S3Objects(ObstoreObjects):
         # Separate threads: otherwise renaming a folder would block all other requests.
         self._slow_threads = ThreadPoolExecutor(settings.threads, thread_name_prefix="ufs-s3-copy")
         self._asks_for_owner = settings.inherits_acl
-        self._knows_conditions = True
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
         self.encryption = {"ServerSideEncryption": "AES256"} if settings.is_encrypted else {}
+        self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
 
     def marker(self, directory: str) -> str:
         return f"{directory}/"
@@ -72,6 +72,7 @@ class S3Objects(ObstoreObjects):
         settings = located(self._settings)
         self._place = settings.place
         self._service = settings.service or service_at(settings.place.address)
+        self._writes.is_trusted = self._service.decides_conditions
         self._connection = connect(settings)
         return self._connection.store
 
@@ -264,9 +265,11 @@ class S3Objects(ObstoreObjects):
 
     # --- bytes -----------------------------------------------------------------------------------------------------
 
-    async def put(self, key: str, data: bytes, *, only_new: bool = False) -> str | None:
-        if only_new:
-            return await self._put_new(key, data)
+    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+        if condition is not None:
+            await self._store()  # the conditions depend on the service
+            find_own = functools.partial(self.hash_if_equal, key, data)
+            return await self._writes.write("put_object", key, condition, find_own, Body=data, **self.encryption)
         if key.endswith("/") or len(data) > SMALL_BYTES:
             # botocore's timeout applies between two pieces that it sends, obstore's until the reply.
             own = real_key(key, self._settings.folder_suffix)
@@ -274,34 +277,29 @@ class S3Objects(ObstoreObjects):
             return str(done["ETag"]).strip('"')
         return await super().put(key, data)
 
-    async def _put_new(self, key: str, data: bytes) -> str | None:
-        try:
-            if not self._knows_conditions:
-                raise NotOffered(f"{self._place.service} does not support conditional requests.")
-            done = await self.ask("put_object", key, Key=key, Body=data, IfNoneMatch="*", **self.encryption)
-            return str(done["ETag"]).strip('"')
-        except AlreadyExists:
-            # It may have been created by this request, which botocore repeats if a reply is lost.
-            found = await self.head(key)
-            if found is None or found.content_hash != hashlib.md5(data, usedforsecurity=False).hexdigest():
-                raise
-            return found.content_hash
-        except NotOffered:
-            # Some services support no conditions. Then two writers could both succeed, which the master's locks
-            # prevent.
-            self._knows_conditions = False
-            if await self.head(key) is not None:
-                raise AlreadyExists(f"{self._bucket}/{key} exists in the under storage.") from None
-        return await self.put(key, data)
-
     async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
         await self._store()  # the parts depend on the service
         limits = self._service.limits
         return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max)
 
-    async def copy(self, source: Stored, target: str) -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
         await self._store()
-        await copy_object(self, self._service.limits, source, target, can_copy_parts=self._service.copies_parts)
+        await copy_object(
+            self, self._service.limits, source, target, condition, can_copy_parts=self._service.copies_parts
+        )
+
+    async def copy_whole(self, source: Stored, target: str, condition: Condition | None, **arguments: Any) -> None:
+        """Copy an object with one request."""
+
+        async def find_own() -> str | None:
+            there = await self.head(target)
+            return there.content_hash if there is not None and await self.is_copy(source, there) else None
+
+        arguments |= {"CopySource": self.place_of(source.key), **self.encryption}
+        if condition is None:
+            await self.ask("copy_object", source.key, Key=target, **arguments)
+        else:
+            await self._writes.write("copy_object", target, condition, find_own, **arguments)
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""
@@ -312,21 +310,20 @@ class S3Objects(ObstoreObjects):
         begun = await self.ask("create_multipart_upload", key, Key=key, **attributes, **self.encryption)
         return str(begun["UploadId"])
 
-    async def complete_upload(self, key: str, upload_id: str, tags: Sequence[str]) -> str:
+    async def complete_upload(
+        self, key: str, upload_id: str, tags: Sequence[str], condition: Condition | None = None
+    ) -> str | None:
         """Create the object from the parts with these tags; return its content hash."""
-        parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
-        try:
-            done = await self._ask(
-                "complete_multipart_upload", Key=key, UploadId=upload_id, MultipartUpload={"Parts": parts}
-            )
-        except Exception as error:
-            # If only the reply was lost, the repeated request finds no upload, but the object exists.
-            expected = hash_of_parts(tags) if code_of(error) == "NoSuchUpload" else None
+
+        async def find_own() -> str | None:
+            expected = hash_of_parts(tags)
             found = None if expected is None else await self.head(key)
-            if expected is None or found is None or found.content_hash != expected:
-                raise self._reason(error, key) from None
-            return expected
-        return str(done["ETag"]).strip('"')
+            return expected if found is not None and found.content_hash == expected else None
+
+        parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
+        return await self._writes.write(
+            "complete_multipart_upload", key, condition, find_own, UploadId=upload_id, MultipartUpload={"Parts": parts}
+        )
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
         """Drop an upload; a failure is only logged, since something else failed before."""

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 
 from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound, OutOfSpace
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.ufs import ABSENT, CreateOptions, UfsWriter
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.ufs.ufs_mounts import Mount
@@ -65,7 +65,7 @@ class OverflowedBlock:
             return
         assert self._writer is not None, "a stream ends with its first error"
         try:
-            await self._writer.close(only_new=True)
+            await self._writer.close(condition=ABSENT)
         except AlreadyExists:
             if not await self._is_stored():
                 raise OutOfSpace(

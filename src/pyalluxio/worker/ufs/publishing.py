@@ -18,6 +18,7 @@ from typing import Any
 from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, AlreadyExists
+from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
 
@@ -32,10 +33,10 @@ AskMaster = Callable[[Any], Awaitable[Any]]
 class Published(Struct):
     """The published file: None until it has its final name.
 
-    only_new  it must not replace another one
+    condition  what must be at its path
     """
 
-    only_new: bool = False
+    condition: Condition | None = None
     length_bytes: int | None = None
     content_hash: str | None = None
 
@@ -64,7 +65,7 @@ class Publication:
         published = Published()
         try:
             begun = await begin()
-            published.only_new = begun is not None and begun.onlyNew
+            published.condition = ABSENT if begun is not None and begun.onlyNew else None
             yield published
         except BaseException as error:
             renewing.cancel()

@@ -7,7 +7,7 @@ from typing import Any
 
 from pyalluxio.errors import AlreadyExists
 from pyalluxio.ids import BlockId
-from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.ufs import Condition, CreateOptions, UfsWriter
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -101,14 +101,14 @@ class UfsFile:
         return content_hash if self._mount.ufs.is_object_store else None
 
     async def _publish_agreed(self, published: Published) -> None:
-        published.content_hash = await self._publish(only_new=published.only_new)
+        published.content_hash = await self._publish(published.condition)
         published.length_bytes = self.position
 
-    async def _publish(self, *, only_new: bool = False) -> str | None:
+    async def _publish(self, condition: Condition | None = None) -> str | None:
         writer, self._writer = self._writer, None
         assert writer is not None, "published once"
         try:
-            return await writer.close(only_new=only_new)
+            return await writer.close(condition=condition)
         except AlreadyExists as error:
             await writer.abort()
             raise AlreadyExists(
