@@ -327,6 +327,21 @@ class UfsError(Unavailable):
     """The under storage failed; another worker or another attempt may succeed."""
 
 
+class StorageUnavailable(Unavailable, _SystemError):
+    """The call needs an answer that the under storage did not give; the master has already waited for it.
+
+    It travels as DEADLINE_EXCEEDED, and is recognized by `MARK` in its text. On UNAVAILABLE, clients of every version
+    would look for another leader and repeat the wait for minutes.
+    """
+
+    status = Status.DEADLINE_EXCEEDED
+    errno = errno.EIO
+    MARK = "The under storage is unavailable"
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text if self.MARK in text else f"{self.MARK}. {text}")
+
+
 class UfsRefused(FailedPrecondition):
     """The under storage refuses writes: it is full or read-only. Trying another worker does not help."""
 
@@ -410,7 +425,8 @@ BY_STATUS: dict[Status, type[AlluxioError]] = {
 
 def from_status(status: Status, text: str) -> AlluxioError:
     """Return the error that stands for a status received from a peer; its text is kept."""
-    return _with_args(BY_STATUS[status], (text,))
+    is_of_storage = status is StorageUnavailable.status and StorageUnavailable.MARK in text
+    return _with_args(StorageUnavailable if is_of_storage else BY_STATUS[status], (text,))
 
 
 def raise_all(failures: Sequence[AlluxioError]) -> None:

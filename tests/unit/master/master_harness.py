@@ -297,6 +297,7 @@ class Disk:
             "alluxio.master.mount.table.root.ufs": f"mem://{self.bucket}/data",
             "alluxio.master.worker.connect.wait.time": "0",
             "alluxio.master.replication.check.interval": "0",
+            "alluxio.master.ufs.outage.wait": "0",
             **{name.replace("__", "."): value for name, value in properties.items()},
         }
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.errors import FailedPrecondition, FileAlreadyExists, Unknown
+from pyalluxio.errors import FailedPrecondition, FileAlreadyExists, StorageUnavailable
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import (
     ASYNC_THROUGH,
@@ -62,7 +62,7 @@ async def test_overwriting_the_file(write_type: int, beside: bool) -> None:
         with pytest.raises(FileAlreadyExists, match="another program has its own file at .*d/f, which is kept. Rename"):
             await cluster.create("/d/f", write_type=write_type, overwrite=True, replaceWhenComplete=beside)
         disk.ufs.break_down("status")
-        with pytest.raises(Unknown, match="cannot be written through"):
+        with pytest.raises(StorageUnavailable, match="cannot be written through"):
             await cluster.create("/d/f", write_type=write_type, overwrite=True, replaceWhenComplete=beside)
         disk.ufs.failing.clear()
         assert await is_kept(cluster)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import Unknown
+from pyalluxio.errors import StorageUnavailable
 from pyalluxio.master.ops import list_keys
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.key_listing_pb2 import Wanted
@@ -48,7 +48,7 @@ async def test_a_storage_that_fails_does_not_look_empty() -> None:
         await storage.put("/top/d/f")
         await cluster.names("/m")
         storage.break_down()
-        with pytest.raises(Unknown, match="cannot be listed completely"):
+        with pytest.raises(StorageUnavailable, match="top/d cannot be listed"):
             await positions(cluster)
 
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.errors import FileDoesNotExist, InvalidPath
+from pyalluxio.errors import FileDoesNotExist, InvalidPath, StorageUnavailable
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -178,9 +178,10 @@ async def test_a_storage_that_is_down_hides_nothing_that_is_known() -> None:
         assert (await cluster.status("/d/f", interval_ms=0)).length == 5
         assert await cluster.names("/d", load=ALWAYS) == ["/d/f"]
         assert await cluster.names("/d", interval_ms=0) == ["/d/f"]
-        with pytest.raises(FileDoesNotExist, match="could not be checked: The status of .* cannot be read"):
+        with pytest.raises(StorageUnavailable, match="The status of .* cannot be read"):
             await cluster.status("/other")
-        assert not await cluster.exists("/other")
+        with pytest.raises(StorageUnavailable):
+            await cluster.exists("/other")
         disk.ufs.failing.clear()
         await disk.ufs.put("/data/other")
         assert await cluster.exists("/other"), "a failure was remembered as absence"

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidPath, Unknown
+from pyalluxio.errors import AccessDenied, InvalidPath, StorageUnavailable, Unknown
 from pyalluxio.master.rpc import mount_calls
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import CACHE_THROUGH, Disk, Harness, new_storage, settle
@@ -227,7 +227,7 @@ async def test_table_while_a_storage_is_down(monkeypatch: pytest.MonkeyPatch) ->
         unchecked = await table(cluster, checkUfs=False)
         assert {(point.ufsType, point.ufsCapacityBytes) for point in unchecked.values()} == {("", -1)}  # type: ignore[attr-defined]
         assert all(point.HasField("ufsType") for point in unchecked.values())  # type: ignore[attr-defined]
-        with pytest.raises(FileDoesNotExist):
+        with pytest.raises(StorageUnavailable):
             await cluster.status("/down/f")
         assert await cluster.names("/") == ["/down", "/silent"]
 

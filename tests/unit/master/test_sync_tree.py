@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import UfsError
+from pyalluxio.errors import StorageUnavailable, UfsError
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import AddMountPointEntry
 from pyalluxio.journal.node import EntryKind
@@ -242,7 +242,8 @@ async def test_an_unreadable_directory_is_listed_later() -> None:
     async with disk.master() as cluster:
         await disk.ufs.put("/data/d/f")
         disk.ufs.failing = {"list /data/d": UfsError("The storage is down.")}
-        await cluster.names("/", recursive=True, interval_ms=0)
+        with pytest.raises(StorageUnavailable, match="data/d cannot be listed"):
+            await cluster.names("/", recursive=True, interval_ms=0)
         disk.ufs.failing.clear()
         assert await cluster.names("/d") == ["/d/f"]
     disk.check()

@@ -59,7 +59,7 @@ async def test_a_storage_that_fails() -> None:
     async with disk.master() as cluster:
         disk.ufs.break_down()
         await cluster.create("/d/f", write_type=ASYNC_THROUGH)
-        assert await cluster.names("/d") == ["/d/f"]
+        assert await cluster.exists("/d/f")
     disk.check()
 
 

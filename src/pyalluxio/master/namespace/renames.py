@@ -18,8 +18,8 @@ async def rename(
     Raises:   what the operation raises.
     """
     wanted = wanted or Wanted()
-    for path in (request.path, request.new_path):
-        await metadata.access(path, wanted, Descendants.ONE)
+    await metadata.access_existing(request.path, wanted, Descendants.ONE)
+    await metadata.access(request.new_path, wanted, Descendants.ONE)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:

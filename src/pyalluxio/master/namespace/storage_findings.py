@@ -6,12 +6,15 @@ from collections.abc import Callable
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import TtlAction
+from pyalluxio.master.namespace.storage_health import StorageFailed
 from pyalluxio.master.namespace.under_storages import fingerprint_text
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.ufs.interface import MODE_UNKNOWN, Ufs, UfsStatus
+
+__all__ = ["StorageFailed", "Wanted", "found_status"]
 
 
 class Wanted(Struct, frozen=True):
@@ -31,10 +34,6 @@ class Wanted(Struct, frozen=True):
     def note(self, error: AlluxioError) -> None:
         if not self.unanswered:
             self.unanswered.append(str(error))
-
-
-class StorageFailed(Unavailable):
-    """The under storage did not answer: the operation continues with the known metadata, as in 2.9."""
 
 
 def found_status(ufs: Ufs, status: UfsStatus, name: str) -> FoundStatus:

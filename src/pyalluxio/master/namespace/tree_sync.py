@@ -134,6 +134,8 @@ class TreeSync:
             ufs_path, mount = context.mounts.resolve(area.path)
             is_stored = inode.persistence_state == PERSISTED and mount.path != area.path
         ufs = self._of_mount(mount.mount_id, ufs_path)
+        health, what = self._master.under_storages.health(mount.mount_id), f"{ufs_path} cannot be listed"
+        health.check(what)
         # A bucket's pages are current; those of other storages may contain entries that were read earlier.
         after, begun = place.after, place.begun
         listing = Listing(ufs, ufs_path, area, after, self._master.locks)
@@ -141,7 +143,7 @@ class TreeSync:
         try:
             while True:
                 try:
-                    page = await listing.next()
+                    page = await health.ask(listing.next, what)
                 except UfsFileDoesNotExist:
                     # A directory that exists only here has nothing to compare. In one that is kept for a mount point
                     # below it, the files that the storage had are gone nevertheless.
@@ -150,8 +152,6 @@ class TreeSync:
                     page = None
                 except UnsortedListing:
                     return await self._compare(area, Place(area.path), wanted, tally, end_s)
-                except AlluxioError as error:
-                    raise StorageFailed(f"{ufs_path} cannot be listed: {error}") from error
                 if page is None:
                     rest = Part((), after, None, unreadable.keys(), begun)
                     await self._compare_part(area, rest, wanted, tally, listing.touched)
@@ -182,7 +182,7 @@ class TreeSync:
         try:
             return self._master.under_storages.of_mount(mount_id)
         except AlluxioError as error:
-            raise StorageFailed(f"{ufs_path} cannot be listed: {error}") from error
+            raise StorageFailed(f"{ufs_path} cannot be listed: {error}", may_pass=False) from error
 
     async def _compare_part(
         self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, touched: TouchedPaths

@@ -9,8 +9,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from enum import Enum
+from functools import partial
 
 from msgspec import Struct
 
@@ -20,9 +22,11 @@ from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoe
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.master.namespace.known_names import KnownNames
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.path_times import AbsentPaths, Descendants, SyncTimes
 from pyalluxio.master.namespace.storage_findings import StorageFailed, Wanted, found_status
+from pyalluxio.master.namespace.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.tree_sync import PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
@@ -31,6 +35,7 @@ from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
 __all__ = ["FirstSync", "Metadata", "StorageFailed", "SyncCounts", "Wanted"]
@@ -85,6 +90,7 @@ class Metadata:
         self._ignores_ttl = conf.boolean("alluxio.master.metadata.sync.ignore.ttl")
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
         self.absent = AbsentPaths(capacity)
+        self._known = KnownNames(capacity)
         self.times = SyncTimes(capacity)
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
@@ -100,6 +106,7 @@ class Metadata:
         for task in self.in_background:
             task.cancel()
         self.absent.clear()
+        self._known.clear()
         self.times.clear()
         self._conflicts.clear()
 
@@ -110,6 +117,35 @@ class Metadata:
         with self._master.view() as context:
             mount = context.mounts.mount_of(path)
         return self.absent.covers(path, mount.path, mount.mount_id)
+
+    def _health(self, path: str) -> StorageHealth:
+        with self._master.view() as context:
+            return self._master.under_storages.health(context.mounts.mount_of(path).mount_id)
+
+    def _knows_all_names(self, path: str) -> bool:
+        with self._master.view() as context:
+            return self._known.has_all(context, path)
+
+    @contextmanager
+    def creating(self, path: str, *, is_directory: bool) -> Iterator[None]:
+        """Surround the creation of a path, to note the new directories in which the storage has nothing."""
+        depth = None
+        with suppress(InvalidPath), self._master.view() as context:
+            found = lookup(context.tx, path)
+            if len(found.inodes) < len(found.names) + is_directory:
+                mount, top = context.mounts.mount_of(path), found.path_of(len(found.inodes))
+                if self._known.has_all(context, path) or self.absent.covers(top, mount.path, mount.mount_id):
+                    depth = len(found.inodes)
+        yield
+        self.absent.forget(path)
+        if depth is not None:
+            with suppress(InvalidPath, NotLeader), self._master.view() as context:
+                self._known.began_empty(context, path, depth)
+
+    def dropping(self, path: str) -> None:
+        """Note that a path is about to be removed from the namespace, and stays in the storage."""
+        with suppress(InvalidPath), self._master.view() as context:
+            self._known.dropped(context, path)
 
     async def load_path(self, path: str, wanted: Wanted, *, even_if_absent: bool = True) -> bool:
         """Load a path that does not exist here; return whether it exists now.
@@ -125,6 +161,7 @@ class Metadata:
             if not below:
                 return True
             locked = below[0].path
+            self._health(path).check(f'"{path}" cannot be looked up')  # the lock's holder may hang in the storage
             async with self._master.locks.hold((locked,), LOCK_TIMEOUT_S) as lock:
                 with self._master.view() as context:
                     below = load_metadata.missing(context, path)
@@ -160,13 +197,15 @@ class Metadata:
     async def load_children(self, path: str, wanted: Wanted, *, recursive: bool, always: bool) -> None:
         """Load the children of a directory that were not loaded yet; with `recursive`, also of every directory below.
 
-        A directory that cannot be listed stays as it is known here.
+        A directory that cannot be listed stays as it is known here, if all its names were known once.
 
         always  list the storage even if that was done before
 
-        Raises:   DiskFull: a directory was never loaded, and would look empty.
+        Raises:   StorageFailed, after a wait, and DiskFull: a directory was never loaded, and would look empty.
         """
         pending = [path]
+        began_s = now_s()
+        failure: StorageFailed | None = None
         while pending:
             directory = pending.pop()
             with self._master.view() as context:
@@ -174,23 +213,33 @@ class Metadata:
                 if inode is None or not inode.is_directory:
                     continue
                 is_loaded = inode.direct_children_loaded
+                is_known = self._known.has_all(context, directory)
                 mount = context.mounts.mount_of(directory)
             is_whole = False
             if always or not is_loaded:
+                load = partial(self._load_directory, directory, mount.mount_id, wanted, recursive=recursive)
                 try:
-                    # A bucket returns a whole tree with fewer requests than its folders one by one.
-                    is_whole = recursive and self._master.under_storages.of_mount(mount.mount_id).has_current_pages
-                    await self._trees.compare(directory, wanted, SyncTally(), recursive=is_whole, only_new=True)
+                    is_whole = await (load() if is_known else self._health(directory).insist(load, began_s))
                 except StorageFailed as error:
                     wanted.note(error)
-                    log.warning("The listing of %s shows cached metadata only: %s", directory, error)
+                    if not is_known:
+                        failure = failure or error  # the other directories are loaded nevertheless
                 except DiskFull as error:
                     if not is_loaded:
                         raise
                     wanted.note(error)
-                    is_whole = False
             if recursive and not is_whole:
                 pending += await self._directories(directory)
+        if failure is not None:
+            raise failure
+
+    async def _load_directory(self, path: str, mount_id: int, wanted: Wanted, *, recursive: bool) -> bool:
+        """Load the new children of a directory; return whether everything below it was loaded, too."""
+        # A bucket returns a whole tree with fewer requests than its folders one by one.
+        is_whole = recursive and self._master.under_storages.of_mount(mount_id).has_current_pages
+        tally = SyncTally()
+        await self._trees.compare(path, wanted, tally, recursive=is_whole, only_new=True)
+        return is_whole and not tally.failed_count
 
     async def _directories(self, path: str) -> list[str]:
         found: list[str] = await self._master.read_in_parts(
@@ -203,23 +252,23 @@ class Metadata:
         return LoadOptions(self._block_size_bytes, ttl_ms, wanted.ttl_action)
 
     async def _status(self, component: Missing) -> FoundStatus | None:
-        try:
-            ufs = self._master.under_storages.of_mount(component.mount_id)
-            with waiting_for(Wait.STORAGE):
-                status = await ufs.status(component.ufs_path)
-        except AlluxioError as error:
-            raise StorageFailed(f"The status of {component.ufs_path} cannot be read: {error}") from error
-        return None if status is None else found_status(ufs, status, paths.name(component.path))
+        storages, mount_id = self._master.under_storages, component.mount_id
+        with waiting_for(Wait.STORAGE):
+            status = await storages.health(mount_id).ask(
+                lambda: storages.of_mount(mount_id).status(component.ufs_path),
+                f"The status of {component.ufs_path} cannot be read",
+            )
+        return None if status is None else found_status(storages.of_mount(mount_id), status, paths.name(component.path))
 
     async def _list(self, mount_id: int, ufs_path: str) -> Sequence[FoundStatus] | None:
-        try:
-            ufs = self._master.under_storages.of_mount(mount_id)
-            with waiting_for(Wait.STORAGE):
-                listing = await ufs.list(ufs_path)
-        except AlluxioError as error:
-            raise StorageFailed(f"{ufs_path} cannot be listed: {error}") from error
+        storages = self._master.under_storages
+        with waiting_for(Wait.STORAGE):
+            listing = await storages.health(mount_id).ask(
+                lambda: storages.of_mount(mount_id).list(ufs_path), f"{ufs_path} cannot be listed"
+            )
         if listing is None:
             return None
+        ufs = storages.of_mount(mount_id)
         # The folder for files that are being persisted is internal.
         theirs = [status for status in listing if status.name != PERSISTENCE_FOLDER]
         found: list[FoundStatus] = []
@@ -253,10 +302,11 @@ class Metadata:
         interval_ms = self._interval_ms if wanted.interval_ms is None else wanted.interval_ms
         return self.times.is_due(path, self._master.clock.now_ms(), interval_ms, descendants)
 
-    async def sync(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
-        """Compare a path with its storage and apply the differences.
+    async def sync(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
+        """Compare a path with its storage and apply the differences; return whether the storage answered everything.
 
-        Errors are logged, and the operation continues with the known metadata.
+        Errors are noted in `wanted`, and the known metadata stays. After one, a path that is missing here may exist:
+        `load_missing` and `load_children` decide what may be answered.
 
         Raises:   InvalidPath; AccessDenied; NotLeader; Busy; DiskFull: there is no known metadata to continue with.
         """
@@ -270,12 +320,14 @@ class Metadata:
             if isinstance(error, DiskFull) and not self._is_loaded(path, descendants):
                 raise
             wanted.note(error)
-            log.warning("Metadata of %s could not be compared with its under storage: %s", path, error)
-            return
+            if not self._health(path).is_away:  # an outage is logged once
+                log.warning("Metadata of %s could not be compared with its under storage: %s", path, error)
+            return False
         finally:
             self.sync_counts.add(failed=failed, duration_ms=self._master.clock.now_ms() - started_ms)
         if not failed or not self._remembers_failures:
             self.times.synced(path, started_ms, descendants)
+        return not failed
 
     def _is_loaded(self, path: str, descendants: Descendants) -> bool:
         """Return whether a path and its `descendants` are certain to have been loaded from the storage before."""
@@ -319,6 +371,7 @@ class Metadata:
         if below:
             is_there = await self.load_path(path, wanted)
             return PathResult(changed=int(is_there), compares_children=is_there)
+        self._health(path).check(f'"{path}" cannot be compared')  # the lock's holder may hang in the storage
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
             with self._master.view() as context:
                 ufs_path, mount = context.mounts.resolve(path)
@@ -425,27 +478,40 @@ class Metadata:
         )
 
     async def access(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
-        """Compare the path if due; return whether it was compared."""
-        if not self.is_sync_due(path, wanted, descendants):
-            return False
-        await self.sync(path, wanted, descendants)
-        return True
+        """Compare the path if due; return whether it was compared, and the storage answered everything."""
+        return self.is_sync_due(path, wanted, descendants) and await self.sync(path, wanted, descendants)
+
+    async def access_existing(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
+        """Compare the path if due, for an operation that fails if the path does not exist.
+
+        Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent.
+        """
+        if self.is_sync_due(path, wanted, descendants) and not await self.sync(path, wanted, descendants):
+            with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
+                await self.load_missing(path, wanted, even_if_absent=False)
 
     async def load_missing(self, path: str, wanted: Wanted, *, even_if_absent: bool) -> None:
         """Load a path that an operation did not find, so that it can be repeated.
 
-        Raises:   FileDoesNotExist: the storage does not have it either, or does not answer; InvalidPath.
+        Raises:   FileDoesNotExist: the storage does not have it either, or said so before it stopped answering.
+                  StorageFailed, after a wait: it is not known whether it exists.  InvalidPath.
         """
         if not even_if_absent and self.is_known_absent(path):
             raise FileDoesNotExist.at(path)
-        try:
-            is_there = await self.load_path(path, wanted, even_if_absent=even_if_absent)
-        except StorageFailed as error:
-            log.warning("%s is treated as missing: %s", path, error)
-            # Not another status: jobs check whether their output exists, and official clients would retry for minutes.
-            raise FileDoesNotExist(
-                f'Path "{path}" does not exist in Alluxio, and its under storage could not be checked: {error}'
-            ) from error
+
+        async def load() -> bool:
+            try:
+                return await self.load_path(path, wanted, even_if_absent=even_if_absent)
+            except StorageFailed as error:
+                with self._master.view() as context:
+                    if lookup(context.tx, path).is_complete:
+                        return True  # a client has created it meanwhile
+                if not (self._knows_all_names(path) or self.is_known_absent(path)):
+                    raise
+                wanted.note(error)
+                return False
+
+        is_there = await self._health(path).insist(load, now_s())
         if not is_there:
             raise FileDoesNotExist.at(path)
 

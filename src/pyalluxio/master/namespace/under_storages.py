@@ -22,6 +22,7 @@ from pyalluxio.errors import (
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.namespace.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
 from pyalluxio.master.namespace.published_files import Content, PublishedFiles
+from pyalluxio.master.namespace.storage_health import WAIT_KEY, StorageHealth
 from pyalluxio.master.ops import hidden_files, older_version
 from pyalluxio.master.ops import ufs_steps as steps
 from pyalluxio.master.ops.rename import StoredFile
@@ -63,6 +64,7 @@ class UnderStorages:
         self._parents_of = parents_of
         self._mount_by_id = mount_by_id
         self._open: dict[int, Ufs] = {}
+        self._health: dict[int, StorageHealth] = {}
         self.call_times: dict[int, UfsCallTimes] = {}  # by mount id
 
     def of_mount(self, mount_id: int) -> Ufs:
@@ -83,6 +85,18 @@ class UnderStorages:
             self._open[mount_id] = timed(ufs, times)
         return ufs
 
+    def health(self, mount_id: int) -> StorageHealth:
+        """Return whether the storage of a mount answers; requests for metadata go through this."""
+        health = self._health.get(mount_id)
+        if health is None:
+            mount = self._mount_by_id(mount_id)
+            uri = "" if mount is None else mount.ufs_uri
+            wait_s = self._conf.duration_ms(WAIT_KEY) / 1000
+            health = StorageHealth(uri, lambda: self.of_mount(mount_id).status(uri), wait_s)
+            if mount is not None:
+                self._health[mount_id] = health
+        return health
+
     def type_of(self, mount_id: int) -> str:
         """Return `local`, `s3`, … for a mount that is in use, "" for others: no storage is opened for this."""
         ufs = self._open.get(mount_id)
@@ -95,12 +109,14 @@ class UnderStorages:
     async def forget(self, mount_id: int) -> None:
         """Close the under storage of a mount that was removed."""
         self.call_times.pop(mount_id, None)
-        ufs = self._open.pop(mount_id, None)
+        ufs, health = self._open.pop(mount_id, None), self._health.pop(mount_id, None)
+        if health is not None:
+            await health.close()
         if ufs is not None:
             await ufs.close()
 
     async def close(self) -> None:
-        for mount_id in list(self._open):
+        for mount_id in [*self._open, *self._health]:
             await self.forget(mount_id)
 
     async def carry_out(

@@ -43,7 +43,7 @@ class AttributeCalls:
             return messages.SetAttributePResponse()
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
-        await self._metadata.access(path, requests.metadata_wanted(common), descendants)
+        await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants)
         try:
             await self._master.change(call.user, wanted)
         except DirectoryVanished:
@@ -106,7 +106,7 @@ class AttributeCalls:
         )
         if self._master.is_done(wanted.operation_id):
             return messages.SetAclPResponse()
-        await self._metadata.access(
+        await self._metadata.access_existing(
             wanted.path,
             requests.metadata_wanted(request.options.commonOptions),
             Descendants.ALL if wanted.recursive else Descendants.NONE,

@@ -17,7 +17,6 @@ from pyalluxio.errors import (
     FileAlreadyExists,
     FileDoesNotExist,
     InvalidPath,
-    Unknown,
 )
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
@@ -106,12 +105,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         elif creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
-        reply = await self._create(call.user, creation, writer)
+        with self._metadata.creating(creation.path, is_directory=False):
+            reply = await self._create(call.user, creation, writer)
         if creation.overwrite and not is_only_here:
             self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
             if not creation.write_type.is_through:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
-        self._metadata.absent.forget(creation.path)
         reply.knowsFileIds = True
         if writer.if_file_id is not None:
             reply.knowsIfFileId = True
@@ -184,7 +183,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
         """Load the under storage's file at the path of a file to be written through, if it may be unknown here.
 
-        Raises:   Unknown: the storage does not answer, so the new file could not be stored either.
+        Raises:   StorageFailed: the storage does not answer, so the new file could not be stored either.
         """
         with self._master.view(user) as context:
             if not create_file.may_be_stored(context, request):
@@ -192,12 +191,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         try:
             await self._metadata.load_path(request.path, wanted)
         except StorageFailed as error:
-            raise Unknown(f'File "{request.path}" cannot be written through: {error}') from error
+            raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
 
     async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
         """Return whether the file to overwrite was never stored: another program's file may appear at its path.
 
-        Raises:   FileAlreadyExists: there is one already.  Unknown: the storage does not answer.
+        Raises:   FileAlreadyExists: there is one already.  StorageFailed: the storage does not answer.
         """
         with self._master.view(user) as context:
             if not create_file.may_hide_another(context, request):
@@ -214,7 +213,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             try:
                 found = await self._metadata.status_of(request.path)
             except StorageFailed as error:
-                raise Unknown(f'File "{request.path}" cannot be written through: {error}') from error
+                raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
         if found is not None:
             raise hidden_files.refusal(request.path, ufs_path)
         return True
@@ -223,7 +222,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.create_directory_request(request)
         await self._sync(request, wanted.path)
         try:
-            await self._master.change(call.user, wanted)
+            with self._metadata.creating(wanted.path, is_directory=True):
+                await self._master.change(call.user, wanted)
         except AccessDenied as refusal:
             with self._master.view(call.user) as context:
                 if not lacks_only_write_permission(context, wanted.path):
@@ -235,7 +235,6 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             except (FileDoesNotExist, InvalidPath):
                 raise refusal from None
             await self._master.change(call.user, wanted)
-        self._metadata.absent.forget(wanted.path)
         return messages.CreateDirectoryPResponse()
 
     async def get_new_block_id_for_file(
@@ -288,8 +287,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_awaited = not wanted.recursive and self._master.reserved.has_any_in(wanted.path)
         if is_awaited and not self._master.is_done(wanted.operation_id):
             raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
-        if not wanted.alluxio_only:
-            await self._sync(request, wanted.path, Descendants.ALL if wanted.recursive else Descendants.ONE)
+        if wanted.alluxio_only:
+            self._metadata.dropping(wanted.path)
+        else:
+            loading = requests.metadata_wanted(request.options.commonOptions)
+            descendants = Descendants.ALL if wanted.recursive else Descendants.ONE
+            await self._metadata.access_existing(wanted.path, loading, descendants)
             await self._keep_stored_version(call.user, wanted)
         await self._master.change(call.user, wanted)
         return messages.DeletePResponse()

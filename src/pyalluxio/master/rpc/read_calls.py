@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Any
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileDoesNotExist, InvalidPath, Unknown
+from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.master.namespace import lost_versions
 from pyalluxio.master.namespace.consistency import Consistency
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -77,11 +77,15 @@ class ReadCalls:
         return self._infos.make(context, inode, path, exclude_mount_info=exclude_mount_info)
 
     async def _synced_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
-        await self._metadata.sync(path, wanted, Descendants.NONE)
+        is_answered = await self._metadata.sync(path, wanted, Descendants.NONE)
         try:
             return self._status(path, options, call)
         except HidesStoredVersion:
             return await self._reverted_status(path, options, call)
+        except FileDoesNotExist:
+            if is_answered or options.loadMetadataType == NEVER:
+                raise
+            return await self._loaded_status(path, wanted, options, call)
 
     async def _reverted_status(self, path: str, options: Any, call: Call) -> Any:
         """Open a LOST file that the periodic check has not reverted: it runs only every few minutes."""
@@ -208,7 +212,7 @@ class ReadCalls:
     async def _list_keys(self, path: str, keys: Any, options: Any, call: Call) -> Any:
         """Return a page of keys. Only the first one compares metadata, if that is due.
 
-        Raises:   Unknown: the under storage did not answer. A listing without its keys would look complete.
+        Raises:   StorageFailed: a directory was never listed, and its under storage does not answer.
         """
         request = key_pages.request_of(path, keys, recursive=options.recursive)
         wanted = requests.metadata_wanted(options.commonOptions)
@@ -216,15 +220,16 @@ class ReadCalls:
             await self._metadata.access(path, wanted, Descendants.ALL)
         if request.after:
             options.commonOptions.syncIntervalMs = -1
-        unanswered = await self._prepare_listing(path, False, options, call)
+        await self._prepare_listing(path, False, options, call)
         loading = None if options.loadMetadataType == NEVER else wanted
         found = await key_pages.page(self._master, self._metadata, call.user, request, loading)
-        if reasons := [*unanswered, *wanted.unanswered]:
-            raise Unknown(f'"{path}" cannot be listed completely: {reasons[0][:REASON_MAX]}')
         return messages.ListStatusPartialPResponse(keys=key_pages.message_of(found, keys))
 
     async def _prepare_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
-        """Compare or load the metadata of a listing if due; return the reasons for failures."""
+        """Compare or load the metadata of a listing if due; return the reasons why it may be old.
+
+        Raises:   StorageFailed: it would be incomplete.
+        """
         wanted = requests.metadata_wanted(options.commonOptions)
         descendants = Descendants.ALL if recursive else Descendants.ONE
         if await self._metadata.access(path, wanted, descendants) or options.loadMetadataType == NEVER:

@@ -1,0 +1,61 @@
+"""Which absent names and whole listings the leader can vouch for while an under storage is away.
+
+Such an answer may be old, but the storage must have given it once. The names in a directory are all known if it was
+listed completely, or if the cluster created it where the storage was known to have nothing. The second case lets a job
+continue to write into its new output directory, although it asks for each name before it creates it.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+
+from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.state.inode_tree import lookup
+
+
+class KnownNames:
+    """Remembers the directories that began empty, by inode id. In memory only, bounded, and pure."""
+
+    def __init__(self, capacity: int) -> None:
+        self._capacity = capacity
+        self._began_empty: OrderedDict[int, None] = OrderedDict()
+        self._dropped: OrderedDict[str, None] = OrderedDict()  # stored paths that were removed from the namespace
+
+    def has_all(self, context: ReadContext, path: str) -> bool:
+        """Return whether all names are known in a directory, or in the deepest existing one above a missing path.
+
+        Raises:   InvalidPath: it leads through a file.
+        """
+        found = lookup(context.tx, path)
+        if self._dropped and not found.is_complete and found.path_of(len(found.inodes)) in self._dropped:
+            return False
+        for directory in reversed(found.inodes):
+            if directory.direct_children_loaded or directory.id in self._began_empty:
+                return True
+            # One that is not persisted was not among the stored names of its parent. This survives a fail-over.
+            if directory.persistence_state == PERSISTED:
+                break
+        return False
+
+    def began_empty(self, context: ReadContext, path: str, depth: int) -> None:
+        """Record that the directories of a path from `depth` on were created where the storage had nothing."""
+        for inode in lookup(context.tx, path).inodes[depth:]:
+            if inode.is_directory:
+                self._began_empty[inode.id] = None
+        while len(self._began_empty) > self._capacity:
+            self._began_empty.popitem(last=False)
+
+    def dropped(self, context: ReadContext, path: str) -> None:
+        """Record that a path is removed from the namespace although the storage keeps it."""
+        inode = lookup(context.tx, path).inode
+        if inode is not None and inode.persistence_state == PERSISTED:
+            self._began_empty.pop(inode.parent_id, None)
+            self._dropped[path] = None
+            if len(self._dropped) > self._capacity:
+                self._dropped.popitem(last=False)
+
+    def clear(self) -> None:
+        """Forget everything."""
+        self._began_empty.clear()
+        self._dropped.clear()

@@ -1,0 +1,198 @@
+"""Whether an under storage answers, so that calls do not each have to find out that it is away.
+
+A request that fails or takes long only raises a suspicion, because the cause may be its path. The storage is then
+probed with the status of the mounted folder. It is away from the first probe that fails or gets no reply until the
+first that succeeds. Meanwhile requests for metadata fail without being sent: callers that know an older answer use it,
+and the others wait in `insist`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist
+from pyalluxio.retry import RetryPolicy, now_s
+from pyalluxio.ufs.interface import UnsortedListing
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+WAIT_KEY = "alluxio.master.ufs.outage.wait"
+SLOW_S = 1.0  # a request that takes longer raises a suspicion
+PROBE_PAUSE_S = 0.5
+SILENCE_S = 3.0  # a probe without a reply for this long has failed, unless the storage is known to be slow
+PROBES_MAX = 8  # unanswered ones that still wait: a very slow storage answers them late
+# The wait of a call late in an outage. It is short, so that retries of programs do not multiply the full wait.
+LATE_WAIT_S = 3.0
+_RETRIES = RetryPolicy.endless(100, 1_000)
+
+
+class StorageFailed(StorageUnavailable):
+    """A request for metadata was not answered, so nothing is known about its path."""
+
+    def __init__(self, text: str, *, may_pass: bool = True) -> None:
+        """`may_pass`: false for a refusal, which another attempt would get, too."""
+        super().__init__(text)
+        self.may_pass = may_pass
+
+
+class StorageHealth:
+    """The state of one mount's storage.
+
+    probe   asks the storage something that it can always answer
+    wait_s  how long a call waits for an answer that it needs
+    """
+
+    def __init__(self, uri: str, probe: Callable[[], Awaitable[object]], wait_s: float) -> None:
+        self._uri = uri
+        self._probe = probe
+        self._wait_s = wait_s
+        self.away_since_s: float | None = None  # by the event loop's clock
+        self.reason = ""  # why it is away
+        self._is_back = asyncio.Event()
+        self._silence_s = SILENCE_S
+        self._answered_s = float("-inf")
+        self._pending: dict[asyncio.Timeout, float] = {}  # requests under way, with their starts, oldest first
+        self._has_failed = False  # since the last answer
+        self._timer: asyncio.TimerHandle | None = None
+        self._watch: asyncio.Task[None] | None = None
+
+    @property
+    def is_away(self) -> bool:
+        return self.away_since_s is not None
+
+    def check(self, what: str) -> None:
+        """Raise StorageFailed if the storage is away; `what` says what cannot be done."""
+        if self.away_since_s is not None:
+            raise StorageFailed(f"{what}: {self.reason}")
+
+    async def ask(self, request: Callable[[], Awaitable[T]], what: str) -> T:
+        """Return the result of a request that changes nothing; it is cancelled if the storage turns out to be away.
+
+        Raises:   StorageFailed, whose text begins with `what`.  UfsFileDoesNotExist and UnsortedListing are answers.
+        """
+        self.check(what)
+        limit = asyncio.timeout(None)
+        try:
+            async with limit:
+                self._pending[limit] = now_s()
+                self._suspect_in(SLOW_S)
+                result = await request()
+        except (UfsFileDoesNotExist, UnsortedListing):
+            self._answered()
+            raise
+        except AlluxioError as error:
+            self._has_failed = True
+            self._suspect_in(SLOW_S)
+            raise StorageFailed(f"{what}: {error}", may_pass=isinstance(error, UfsError)) from error
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise StorageFailed(f"{what}: {self.reason}") from None
+        finally:
+            self._pending.pop(limit, None)
+        self._answered()
+        return result
+
+    async def insist(self, attempt: Callable[[], Awaitable[T]], began_s: float) -> T:
+        """Repeat an attempt until the storage answers it, for a call that began to wait at `began_s`.
+
+        Raises:   StorageFailed: the wait is over, or the storage refuses the request.
+        """
+        failures = 0
+        while True:
+            try:
+                return await attempt()
+            except StorageFailed as error:
+                failures += 1
+                left_s = self._deadline_s(began_s) - now_s()
+                if left_s <= 0 or not error.may_pass:
+                    raise
+            if self.is_away:
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._is_back.wait(), left_s)
+            else:
+                await asyncio.sleep(min(left_s, _RETRIES.pause_s(failures)))
+
+    def _deadline_s(self, began_s: float) -> float:
+        since_s = began_s if self.away_since_s is None else min(began_s, self.away_since_s)
+        return max(since_s + self._wait_s, began_s + min(self._wait_s, LATE_WAIT_S))
+
+    async def close(self) -> None:
+        """Stop probing."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._watch is not None:
+            self._watch.cancel()
+            await asyncio.wait((self._watch,))
+
+    # --- probing ---------------------------------------------------------------------------------------------------
+
+    def _answered(self) -> None:
+        self._answered_s, self._has_failed = now_s(), False
+
+    def _suspect_in(self, delay_s: float) -> None:
+        if self._timer is None and self._watch is None:
+            self._timer = asyncio.get_running_loop().call_later(delay_s, self._suspect)
+
+    def _suspect(self) -> None:
+        self._timer = None
+        waited_s = now_s() - next(iter(self._pending.values()), now_s())
+        if self._has_failed or waited_s >= SLOW_S:
+            self._watch = asyncio.create_task(self._probe_until_answered(), name="storage-probe")
+        elif self._pending:
+            self._suspect_in(max(SLOW_S - waited_s, 0.01))
+
+    async def _probe_until_answered(self) -> None:
+        probes: list[asyncio.Task[str]] = []
+        try:
+            while True:
+                began_s = now_s()
+                if len(probes) >= PROBES_MAX:
+                    probes.pop(0).cancel()
+                probes.append(asyncio.create_task(self._one_probe()))
+                done, _ = await asyncio.wait(probes, timeout=self._silence_s, return_when=asyncio.FIRST_COMPLETED)
+                problems = [probe.result() for probe in probes if probe in done]
+                probes = [probe for probe in probes if probe not in done]
+                if self._answered_s >= began_s or "" in problems:
+                    break
+                self._went_away(problems[0] if problems else f"it has not answered for {self._silence_s:.0f} s.")
+                await asyncio.sleep(PROBE_PAUSE_S)
+        finally:
+            for probe in probes:
+                probe.cancel()
+            self._watch = None
+        if self.away_since_s is not None:
+            log.info("The under storage %s answers again, after %.0f s.", self._uri, now_s() - self.away_since_s)
+            self.away_since_s = None
+            self._is_back.set()
+        if self._pending:
+            self._suspect_in(SLOW_S)
+
+    async def _one_probe(self) -> str:
+        """Return why the storage does not answer, "" if it does."""
+        began_s = now_s()
+        try:
+            await self._probe()
+        except Exception as error:
+            return str(error) or type(error).__name__
+        self._answered()
+        # Otherwise the requests to a slow storage would all be cancelled before their replies.
+        self._silence_s = max(SILENCE_S, min(3 * (now_s() - began_s), self._wait_s))
+        return ""
+
+    def _went_away(self, reason: str) -> None:
+        self.reason = reason
+        if self.away_since_s is not None:
+            return
+        self.away_since_s = now_s()
+        self._is_back.clear()
+        log.warning("The under storage %s is unavailable, so known metadata may be old: %s", self._uri, reason)
+        for limit in self._pending:
+            if not limit.expired():
+                limit.reschedule(0)
