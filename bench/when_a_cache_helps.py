@@ -13,21 +13,15 @@ has read before.
 from __future__ import annotations
 
 import argparse
-import asyncio
-import contextlib
 import io
-import multiprocessing
-import os
 import statistics
 import sys
 import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 import numpy
 import pandas
@@ -35,50 +29,14 @@ from pyarrow.fs import LocalFileSystem, S3FileSystem
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from distant_bucket import distant_bucket
 from tests.e2e import cluster
-from tests.s3_server import KEY_ID, SECRET, S3Server, s3_server
+from tests.s3_server import KEY_ID, SECRET, S3Server
 
 from pyalluxio.fsspec import AlluxioFileSystem
 
 TABLE_FILES, TABLE_ROWS, SMALL_FILES, SMALL_BYTES = 60, 60_000, 300, 10_000
 THREADS = 32
-PIECE_BYTES, PIECES_MAX = 256 << 10, 64
-
-
-def serve(delay_s: float, connection: Connection) -> None:
-    """Run the bucket's service, and a line to it that takes `delay_s` there and back, until the parent ends this."""
-    with s3_server() as server:
-        asyncio.run(long_line(server.endpoint, delay_s / 2, connection))
-
-
-async def long_line(endpoint: str, delay_s: float, connection: Connection) -> None:
-    async def carry(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-        pieces: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(PIECES_MAX)
-
-        async def deliver() -> None:
-            while (found := await pieces.get())[1]:
-                await asyncio.sleep(found[0] - loop.time())
-                target.write(found[1])
-                await target.drain()
-            target.close()
-
-        delivery = asyncio.create_task(deliver())
-        with contextlib.suppress(ConnectionError):
-            while piece := await source.read(PIECE_BYTES):
-                await pieces.put((loop.time() + delay_s, piece))
-        await pieces.put((0, b""))
-        with contextlib.suppress(ConnectionError):
-            await delivery
-
-    async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        from_server, to_server = await asyncio.open_connection(server.hostname, server.port)
-        await asyncio.gather(carry(reader, to_server), carry(from_server, writer))
-
-    loop, server = asyncio.get_running_loop(), urlsplit(endpoint)
-    line = await asyncio.start_server(connected, "127.0.0.1", 0)
-    connection.send((endpoint, f"http://127.0.0.1:{line.sockets[0].getsockname()[1]}"))
-    await asyncio.to_thread(connection.recv)
-    os._exit(0)
 
 
 def content(rounds: int) -> dict[str, bytes]:
@@ -122,15 +80,8 @@ def main() -> None:
     parser.add_argument("--delay-ms", type=float, default=50)
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
-    ours, theirs = multiprocessing.Pipe()
-    service = multiprocessing.get_context("spawn").Process(target=serve, args=(arguments.delay_ms / 1000, theirs))
-    service.start()
-    try:
-        with tempfile.TemporaryDirectory() as folder:
-            measure(Path(folder), *ours.recv(), arguments.rounds)
-    finally:
-        ours.send(None)
-        service.join(30)
+    with distant_bucket(arguments.delay_ms / 1000) as service, tempfile.TemporaryDirectory() as folder:
+        measure(Path(folder), service.near_endpoint, service.endpoint, arguments.rounds)
 
 
 def measure(folder: Path, endpoint: str, slow_endpoint: str, rounds: int) -> None:
