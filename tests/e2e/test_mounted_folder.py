@@ -8,6 +8,7 @@ import errno
 import mmap
 import os
 import random
+import shutil
 import signal
 import stat
 import threading
@@ -18,6 +19,7 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.fuse import links
 from pyalluxio.fuse.content import FILE_BYTES_MAX
 from pyalluxio.fuse.listing import PAGE_ENTRIES
 from pyalluxio.proxy.s3 import attributes as s3_attributes
@@ -479,6 +481,25 @@ def test_refusals_have_the_errno_that_programs_expect(place: Place, fs: FileSyst
     (folder / "full").rename(folder / "empty")
     assert names_in(folder) == ["empty", "other", "storage"]
     assert names_in(folder / "empty") == ["f"]
+
+
+def test_links_survive_when_the_metadata_is_loaded_again(place: Place, fs: FileSystem, cluster: Cluster) -> None:
+    """The snapshots of a Hugging Face cache are links; as files they would hold a path instead of the weights."""
+    targets = {"short": "blobs/weights", "full": "x" * 1024, "long": "../" * 1365}
+    (place.plain / "blobs").mkdir()
+    (place.plain / "blobs/weights").write_text("weights")
+    (place.plain / "file").write_bytes(bytes(links.SHORT_BYTES))
+    for name, target in targets.items():
+        (place.plain / name).symlink_to(target)
+    wait_until(lambda: all(found.is_persisted for found in fs.list_status(place.path, recursive=True)))
+    shutil.copytree(cluster.ufs / place.path[1:], cluster.ufs / place.path[1:].replace("test", "copy"))
+    fs.delete(place.path, recursive=True, alluxio_only=True)
+    assert "fuse.symlink" not in fs.get_status(f"{place.path}/short").xattr
+    assert (place.staged / "short").read_text() == "weights"
+    copy = place.staged.with_name(place.staged.name.replace("test", "copy"))  # it is listed before any lookup
+    with os.scandir(copy) as entries:
+        assert {entry.name: os.readlink(entry) for entry in entries if entry.is_symlink()} == targets  # noqa: PTH115
+    assert (copy / "file").read_bytes() == bytes(links.SHORT_BYTES)
 
 
 def test_links_times_and_extended_attributes_reach_other_mounts(place: Place) -> None:

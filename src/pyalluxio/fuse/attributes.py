@@ -2,7 +2,7 @@
 
 The cluster has no symbolic links and no sticky bit, and its clients cannot set a modification time:
 
-    fuse.symlink   the target of a link; the file has the same content, for other clients
+    fuse.symlink   the target of a link, which saves reading it from the file's content (`links.py`)
     fuse.sticky    only their owners may delete the entries of this directory; the kernel enforces that
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
                    once that time has changed, which it does with the directory's entries.
@@ -51,6 +51,8 @@ class Attributes(Struct, gc=False):
         """Take them from a status."""
         xattr = {name: value for name, value in status.xattr.items() if name.startswith(_KEPT)}
         kind = kind_of(status)
+        if kind != stat.S_IFLNK:
+            xattr.pop(SYMLINK, None)
         return cls(
             status.file_id,
             kind,

@@ -50,6 +50,7 @@ class Listing:
             )
             if page and page[0].path == path:  # another client has replaced it by a file
                 raise stale()
+            page = await self._tree.links.cleared_page(page)
             self._first += len(self._page)
             self._page = [status for status in page if len(status.name.encode()) <= NAME_BYTES_MAX]
             self._last_name = page[-1].name if page else None

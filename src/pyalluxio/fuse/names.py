@@ -11,7 +11,7 @@ from time import monotonic
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
-from pyalluxio.fuse import changes
+from pyalluxio.fuse import changes, links
 from pyalluxio.fuse.attributes import SYMLINK, Attributes
 from pyalluxio.fuse.files import Files
 from pyalluxio.fuse.nodes import Node
@@ -102,8 +102,9 @@ class Names:
     async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
         """Create an empty file, or a symbolic link."""
         xattr = {SYMLINK: link_target} if link_target else None
+        content = links.content_of(link_target) if link_target else b""
         async with self._tree.gate.using(parent):
-            await self._tree.fs.write_bytes(self._tree.path_in(parent, name), link_target, mode=mode, xattr=xattr)
+            await self._tree.fs.write_bytes(self._tree.path_in(parent, name), content, mode=mode, xattr=xattr)
             return await self._made(parent, name, caller)
 
     async def unlink(self, parent: Node, name: str) -> None:

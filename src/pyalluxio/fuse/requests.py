@@ -17,6 +17,7 @@ from pyalluxio.fuse.attributes import SYMLINK, Attributes, inode_number, kind_of
 from pyalluxio.fuse.connection import Answering, Handler
 from pyalluxio.fuse.files import Files, is_writing
 from pyalluxio.fuse.interrupted import InterruptedChanges
+from pyalluxio.fuse.links import is_unclear
 from pyalluxio.fuse.listing import Listing
 from pyalluxio.fuse.metadata import Metadata, Wanted
 from pyalluxio.fuse.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
@@ -35,6 +36,7 @@ PRUNED_AT_ONCE = 1000
 CAPACITY_VALID_S = 5.0
 _BLOCK_BYTES = 4096
 _FILES_FREE = 1 << 32
+_UNKNOWN_KIND = 0  # DT_UNKNOWN: programs that need the type ask for the status
 # A descriptor may be handed to a process of any user.
 _OF_OPEN_FILES = frozenset(
     {Op.READ, Op.WRITE, Op.FALLOCATE, Op.FLUSH, Op.FSYNC, Op.RELEASE, Op.READDIRPLUS, Op.RELEASEDIR}
@@ -311,11 +313,12 @@ class Requests:
             name = status.name.encode()
             if len(reply) + len(protocol.NO_ENTRY) + protocol.directory_entry_bytes(name) > size:
                 break
-            child = self._listed(listing, status)
+            kind = _UNKNOWN_KIND if is_unclear(status) else kind_of(status)
+            child = None if kind == _UNKNOWN_KIND else self._listed(listing, status)
             known = child or directory.children.get(status.name)
             inode = inode_number(status.file_id) if known is None else known.inode
             reply += protocol.NO_ENTRY if child is None else self._entry(child)
-            reply += protocol.directory_entry(name, inode, kind_of(status), offset)
+            reply += protocol.directory_entry(name, inode, kind, offset)
         return bytes(reply)
 
     def _listed(self, listing: Listing, status: FileInfo) -> Node | None:

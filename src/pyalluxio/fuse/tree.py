@@ -13,6 +13,7 @@ from pyalluxio.client.masters.connection import login_user
 from pyalluxio.errors import NotDirectory, NotFound
 from pyalluxio.fuse import owners
 from pyalluxio.fuse.attributes import Attributes
+from pyalluxio.fuse.links import Links, is_unclear
 from pyalluxio.fuse.nodes import Node, Nodes
 from pyalluxio.fuse.options import MountOptions
 from pyalluxio.fuse.path_gate import PathGate
@@ -30,6 +31,7 @@ class Tree:
         self.source = source or root.path
         self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
         self.gate = PathGate()
+        self.links = Links(fs)
         self.device: str | None = None  # as in the table of mounts, once it is mounted
         self.user = login_user(fs.configuration)
         self.users = owners.users(self.user, options.uid)
@@ -42,9 +44,10 @@ class Tree:
     async def status(self, path: str) -> FileInfo | None:
         """Return the master's status of a path; None if it does not exist."""
         try:
-            return await self.fs.get_status(path)
+            status = await self.fs.get_status(path)
         except (NotFound, NotDirectory):
             return None
+        return await self.links.cleared(status) if is_unclear(status) else status
 
     async def look_up(self, parent: Node, name: str) -> Node | None:
         """Return the node that a name has now, after asking the master."""
