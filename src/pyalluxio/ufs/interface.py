@@ -110,6 +110,7 @@ class CreateOptions(Struct, frozen=True):
     unfinished_path  the temporary path for a store that needs one; "": next to the file
     length_bytes     of the whole file, if known: buckets can then store larger files
     is_provisional   it is renamed before anything relies on it, so only its content has to survive a power cut
+    xattr            extended attributes: a bucket stores those of `attributes.OF_OBJECT` with the object
     """
 
     owner: str = ""
@@ -119,6 +120,7 @@ class CreateOptions(Struct, frozen=True):
     unfinished_path: str = ""
     length_bytes: int | None = None
     is_provisional: bool = False
+    xattr: Mapping[str, bytes] = field(default_factory=dict)
 
 
 class MkdirOptions(Struct, frozen=True):
@@ -375,6 +377,16 @@ class Ufs(ABC):
         Only stores that cannot rename in one step implement this.
         """
         return False
+
+    async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
+        """Return the status of an object with its attributes as `xattr`; None if it is missing, or the store has none.
+
+        with_tags  otherwise they are only requested if the object is known to have some
+        """
+        return None
+
+    async def set_tags(self, path: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - most stores have none
+        """Replace the tags of an object, if the store has tags. Raises UfsFileDoesNotExist."""
 
     async def given_group(self, path: str) -> str:
         """Return the group that new entries inherit from the folder of a path; "" if they inherit none."""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs import Condition
+from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Ufs, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_unchanged
@@ -149,10 +150,14 @@ class SimObjects(Objects):
         found = await self._bucket.request(lambda: self._bucket.objects.get(key))
         return None if found is None else _Download(self._bucket, found, offset, length)
 
-    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+    async def put(
+        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> str | None:
         return await self._bucket.request(lambda: self._bucket.store(key, data, condition=condition))
 
-    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+    async def create(
+        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> UfsWriter:
         return _Upload(self._bucket, key)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:

@@ -17,6 +17,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import obstore
+from msgspec.structs import replace
 
 from pyalluxio.errors import (
     AlluxioError,
@@ -26,9 +27,11 @@ from pyalluxio.errors import (
     UfsError,
     UfsFileDoesNotExist,
 )
+from pyalluxio.ufs.attributes import Attributes, tag_set, tags_in
 from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
 from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
+from pyalluxio.ufs.objects.http_connections import Refused
 from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
@@ -44,6 +47,7 @@ from pyalluxio.ufs.objects.unusual_keys import is_path
 log = logging.getLogger(__name__)
 
 COPY_SILENCE_S = 900.0  # without progress
+_PASSING = ("ServerBusy", "InternalError", "OperationTimedOut", "500", "502", "503", "504")
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0  # between two checks of a copy
 
 
@@ -190,6 +194,28 @@ class AzureObjects(ObstoreObjects):
             log.debug("%s is compared before it is deleted: %s", known.key, error)
         return await super()._delete_same(known)
 
+    # --- tags ------------------------------------------------------------------------------------------------------
+
+    async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
+        found = await super().describe(key, with_tags=with_tags)
+        return found if found is None or not with_tags else (found[0], replace(found[1], tags=await self._tags(key)))
+
+    async def _tags(self, key: str) -> dict[str, str] | None:
+        """Return the index tags of a blob; None if the account has none, or the credentials may not read them."""
+        try:
+            document = await self._requests.tags(await self._store(), key)
+        except Exception as error:
+            if not isinstance(error, Refused) or code_of(error) in _PASSING:
+                raise await self._explained(error, key) from None
+            log.debug("The tags of %s are unknown: %s", key, error)
+            return None
+        return None if document is None else tags_in(document)
+
+    async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:
+        document = f'<?xml version="1.0" encoding="utf-8"?><Tags>{tag_set(tags)}</Tags>'.encode()
+        if await self._call(self._requests.tags(await self._store(), key, document), key) is None:
+            raise UfsFileDoesNotExist(f"Under storage path {self._place.bucket}/{key} does not exist.")
+
     # --- copies ----------------------------------------------------------------------------------------------------
 
     async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
@@ -200,6 +226,8 @@ class AzureObjects(ObstoreObjects):
             if not await self._begin_copy(source.key, target, overwrite):
                 raise UfsError(f"{self._place.bucket}/{target} is the target of another copy: try again later.")
         await self._end_copy(source, target)
+        if tags := await self._tags(source.key):  # a copy has the metadata of its source, but not its tags
+            await self.set_tags(target, tags)
 
     async def is_copy(self, source: Stored, target: Stored) -> bool:
         # The service stores the source of a copied blob until the blob is replaced.

@@ -27,7 +27,7 @@ VALID_FOR = timedelta(minutes=15)
 SCOPE = "https://storage.azure.com/.default"  # in every cloud
 RENEWED_BEFORE_S = 300
 
-# The headers whose values are signed without their names, in this order; those of a body are empty here.
+# The headers whose values are signed without their names, in this order.
 _SIGNED = [f"Content-{name}" for name in ("Encoding", "Language", "Length", "MD5", "Type")]
 _SIGNED += ["Date", "If-Modified-Since", "If-Match", "If-None-Match", "If-Unmodified-Since", "Range"]
 
@@ -66,7 +66,22 @@ class AzureRequests:
             raise Refused("ContainerNotFound")
         return bytes(answer.data)
 
-    def _ask(self, store: Any, method: str, key: str, headers: Mapping[str, str], query: Mapping[str, str]) -> Any:
+    async def tags(self, store: Any, key: str, document: bytes = b"") -> bytes | None:
+        """Return the document with a blob's tags, or replace them by `document`; None if there is no such blob."""
+        headers = {"Content-Length": str(len(document)), "Content-Type": "application/xml"} if document else {}
+        method = "PUT" if document else "GET"
+        answer = await asyncio.to_thread(self._ask, store, method, key, headers, {"comp": "tags"}, document or None)
+        return None if answer is None else bytes(answer.data)
+
+    def _ask(
+        self,
+        store: Any,
+        method: str,
+        key: str,
+        headers: Mapping[str, str],
+        query: Mapping[str, str],
+        body: bytes | None = None,
+    ) -> Any:
         known = store.config
         address = f"{known['endpoint']}/{self._container}{f'/{quoted(key)}' if key else ''}"
         if self._pool is None:
@@ -82,7 +97,7 @@ class AzureRequests:
         more = urlencode(query)
         if more:
             address += f"{'&' if '?' in address else '?'}{more}"
-        answer = self._pool.request(method, address, headers=headers)
+        answer = self._pool.request(method, address, headers=headers, body=body)
         if answer.status == HTTPStatus.NOT_FOUND:
             return None
         if answer.status >= HTTPStatus.BAD_REQUEST:
@@ -119,7 +134,7 @@ class AzureRequests:
 def _signed(
     method: str, address: str, headers: Mapping[str, str], query: Mapping[str, str], account: str, account_key: str
 ) -> dict[str, str]:
-    """Return the headers of a request without a body, and the signature that Azure calls SharedKey."""
+    """Return the headers of a request, and the signature that Azure calls SharedKey."""
     own = {"x-ms-date": formatdate(usegmt=True), "x-ms-version": VERSION, **headers}
     lines = [method, *(own.get(name, "") for name in _SIGNED)]
     lines += [f"{name}:{own[name]}" for name in sorted(own) if name.startswith("x-ms-")]

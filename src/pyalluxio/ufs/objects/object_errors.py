@@ -122,6 +122,8 @@ def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
             return AlreadyExists(f"{what} exists in the under storage, or changed meanwhile.")
         case "BadKey":
             return InvalidArgument(f"{what!r} cannot be the key of an object in {at}.")
+        case "InvalidTag" | "TagsTooLarge" | "MetadataTooLarge" | "InvalidMetadata":
+            return InvalidArgument(f"{at} refuses the tags or the user metadata of {what}: {code} ({message}).")
         case "EntityTooLarge":
             return InvalidArgument(f"{what} is too large for {at}.")
     kind = NotOffered if code in _NOT_OFFERED else UfsError

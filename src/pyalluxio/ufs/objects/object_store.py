@@ -22,7 +22,7 @@ import functools
 import hashlib
 import logging
 import re
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from itertools import groupby, islice
 from operator import itemgetter
@@ -40,6 +40,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
+from pyalluxio.ufs import attributes
 from pyalluxio.ufs.interface import (
     ABSENT,
     DEFAULT_DIRECTORY,
@@ -252,7 +253,17 @@ class ObjectUfs(Ufs):
         key = _writable(path)
         if not options.create_parents:
             await self._check_parent(key, path)
-        return await self._objects.create(key, options.length_bytes)
+        return await self._objects.create(key, options.length_bytes, attributes.of_xattr(options.xattr))
+
+    async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
+        described = await self._objects.describe(key_of(path), with_tags=with_tags)
+        if described is None:
+            return None
+        status = _file_status(described[0], await self._objects.permissions())
+        return msgspec.structs.replace(status, xattr=attributes.as_xattr(described[1]))
+
+    async def set_tags(self, path: str, tags: Mapping[str, str]) -> None:
+        await self._objects.set_tags(key_of(path), tags)
 
     async def delete_file(self, path: str) -> bool:
         key = key_of(path)

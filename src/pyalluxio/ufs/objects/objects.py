@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import functools
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
@@ -61,6 +62,13 @@ class Objects(ABC):
         """Return what `head` does, with `is_hash_opaque`; also one request, but it may take more processor time."""
         return await self.head(key)
 
+    async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
+        """Return an object with its attributes, None if there is none; see `Ufs.describe`."""
+        return None
+
+    async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - not every service has them
+        """Replace the tags of an object. Raises UfsFileDoesNotExist."""
+
     @abstractmethod
     def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         """Yield every object whose key begins with `prefix`, in order of keys.
@@ -86,7 +94,9 @@ class Objects(ABC):
         """Read an object from `offset`, None if there is none; at most `length` bytes will be read."""
 
     @abstractmethod
-    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+    async def put(
+        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> str | None:
         """Store an object; return its content hash. Raises ConditionFailed."""
 
     async def compare(self, key: str, condition: Condition) -> None:
@@ -104,7 +114,9 @@ class Objects(ABC):
             return reader.content_hash if is_equal else None
 
     @abstractmethod
-    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+    async def create(
+        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> UfsWriter:
         """Begin an object, which appears when the writer closes. Holds a bounded part of it in memory.
 
         length_bytes  None: not known yet
@@ -112,7 +124,7 @@ class Objects(ABC):
 
     @abstractmethod
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
-        """Copy an object within the store, replacing one with the target's key. Raises ConditionFailed."""
+        """Copy an object with its attributes, replacing one with the target's key. Raises ConditionFailed."""
 
     @abstractmethod
     async def delete(self, keys: Sequence[str]) -> None:

@@ -28,7 +28,9 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
+from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import Place, translated
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
@@ -50,6 +52,7 @@ LOOKS_AT_ONCE = 16
 PAGE_KEYS = 1000
 CONDITIONAL_RETRIES = RetryPolicy.counted(6, 100, 5_000)
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
+_HEADERS_OF_OBSTORE = frozenset({"Storage-Class", *(name.title() for name in metadata_names.HEADERS)})
 
 _T = TypeVar("_T")
 
@@ -258,27 +261,49 @@ class ObstoreObjects(Objects):
         """Return whether an object with these attributes marks a directory, although its key has no slash."""
         return False
 
-    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+    async def put(
+        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> str | None:
         if key.endswith("/"):
             if self._unusual_keys is not None and not is_path(key[:-1]):
                 await self._unusual_keys.put_empty(key)
                 return None
             key = self.marker(key[:-1])
         if condition is not None:
-            return await self._put_if(key, data, condition)
+            return await self._put_if(key, data, condition, self._options_for(attributes))
         store = await self._store_for(len(data))
-        putting = obstore.put_async(store, key, data, use_multipart=False)
+        putting = obstore.put_async(store, key, data, use_multipart=False, **self._options_for(attributes))
         result = await self._call(putting, key)
         return _hash(result["e_tag"])
 
-    async def _put_if(self, key: str, data: bytes, condition: Condition) -> str | None:
+    def _options_for(self, attributes: Attributes) -> dict[str, Any]:
+        """Return obstore's arguments for the attributes of a new object."""
+        if attributes == NO_ATTRIBUTES:
+            return {}
+        kept = metadata_names.as_stored(attributes, self.type_name)
+        named = {name.title(): value for name, value in kept.headers.items()} | dict(kept.metadata)
+        return {"attributes": named, "tags": dict(kept.tags) if kept.tags else None}
+
+    async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
+        only_head: Any = {"head": True}
+        try:
+            found = await self._call(obstore.get_async(await self._store(), key, options=only_head), key)
+        except UfsFileDoesNotExist:
+            return None
+        # obstore returns both in one dictionary, and only the names of headers with capitals.
+        headers = {name: value for name, value in found.attributes.items() if name in _HEADERS_OF_OBSTORE}
+        metadata = {name: value for name, value in found.attributes.items() if name not in _HEADERS_OF_OBSTORE}
+        return stored(found.meta), metadata_names.of_stored(headers, metadata, self.type_name)
+
+    async def _put_if(self, key: str, data: bytes, condition: Condition, options: dict[str, Any]) -> str | None:
         """Repeat the request here instead of in obstore: only after a repetition can an equal object be its own."""
         store, retry = await self._other_store(self._open_unrepeated), Retry(CONDITIONAL_RETRIES)
         while True:
             try:
                 mode = await self._mode(key, condition)
                 async with asyncio.timeout(upload_timeout_s(len(data))):
-                    result = await self._call(obstore.put_async(store, key, data, mode=mode, use_multipart=False), key)
+                    putting = obstore.put_async(store, key, data, mode=mode, use_multipart=False, **options)
+                    result = await self._call(putting, key)
                 return _hash(result["e_tag"])
             except (AlreadyExists, UfsFileDoesNotExist):
                 if retry.attempts and (own := await self.hash_if_equal(key, data)):
@@ -304,8 +329,10 @@ class ObstoreObjects(Objects):
         warn_of_gap(f"For renames and large files, the bucket {self._place.bucket}", condition)
         await self.compare(key, condition)
 
-    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
-        return _Writer(self, key)
+    async def create(
+        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> UfsWriter:
+        return _Writer(self, key, attributes)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
         if condition is not None and (condition != ABSENT or not is_path(source.key)):
@@ -402,9 +429,10 @@ class _Writer(UfsWriter):
     So it gets `PARTS_AT_ONCE` parts in one write, and an empty write tells when their memory is free again.
     """
 
-    def __init__(self, objects: ObstoreObjects, key: str) -> None:
+    def __init__(self, objects: ObstoreObjects, key: str, attributes: Attributes) -> None:
         self._objects = objects
         self._key = key
+        self._attributes = attributes
         self._file: Any = None
         self._buffer = UploadBuffer()
         self._sending: asyncio.Task[None] | None = None
@@ -423,7 +451,10 @@ class _Writer(UfsWriter):
             await self._sending
         if self._file is None:
             store = await self._objects._store_for(PART_BYTES)
-            self._file = obstore.open_writer_async(store, self._key, buffer_size=PART_BYTES, max_concurrency=1)
+            options = self._objects._options_for(self._attributes)
+            self._file = obstore.open_writer_async(
+                store, self._key, buffer_size=PART_BYTES, max_concurrency=1, **options
+            )
         parts, self._buffer = self._buffer, UploadBuffer()
         self._sending = asyncio.create_task(self._send(self._file, parts, is_last=is_last))
         return self._sending
@@ -436,7 +467,7 @@ class _Writer(UfsWriter):
     async def close(self, *, condition: Condition | None = None) -> str | None:
         if self._file is None and (condition is not None or self._buffer.length < PART_BYTES):
             async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data, condition=condition)
+                return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
         if condition is not None:
             await (await self._begin_sending(is_last=False))
             await self._objects._compare_instead(self._key, condition)

@@ -96,7 +96,8 @@ def _client(settings: S3Settings, region: str) -> Any:
             config=config,
         )
     if not settings.bucket.endswith(EXPRESS):
-        client.meta.events.register_first("request-created.s3.DeleteObjects", _check_by_md5)
+        for operation in ("DeleteObjects", "PutObjectTagging"):
+            client.meta.events.register_first(f"request-created.s3.{operation}", _check_by_md5)
     for operation in ("ListObjects", "ListObjectsV2"):
         client.meta.events.register(f"before-parse.s3.{operation}", s3_listing.take_objects)
     return client

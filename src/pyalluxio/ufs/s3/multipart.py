@@ -19,6 +19,7 @@ from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
@@ -38,7 +39,6 @@ LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which hal
 COPIED_PARTS_AT_ONCE = 8
 # A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
 PART_RETRIES = RetryPolicy.counted(4, 2_000, 32_000, growth=4)
-_KEPT = ("ContentType", "ContentEncoding", "CacheControl", "ContentDisposition", "ContentLanguage", "Metadata")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,8 +150,11 @@ class S3Requests(Protocol):
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
-    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None: ...
-    async def begin_upload(self, key: str, **about: Any) -> str: ...
+    async def put(
+        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> str | None: ...
+    async def begin_upload(self, key: str, attributes: Attributes) -> str: ...
+    async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes: ...
     async def complete_upload(
         self, key: str, upload_id: str, tags: Sequence[str], condition: Condition | None = None
     ) -> str | None: ...
@@ -165,9 +168,12 @@ class S3Writer(UfsWriter):
     It keeps the part that is being filled and those that are being uploaded, each in an `UploadBuffer`.
     """
 
-    def __init__(self, objects: S3Requests, key: str, cut: Cut, parts_max: int) -> None:
+    def __init__(
+        self, objects: S3Requests, key: str, cut: Cut, parts_max: int, attributes: Attributes = NO_ATTRIBUTES
+    ) -> None:
         self._objects = objects
         self._key = key
+        self._attributes = attributes
         self._cut = cut
         self._parts_max = parts_max
         self._buffer = UploadBuffer()
@@ -194,7 +200,7 @@ class S3Writer(UfsWriter):
                 f"limit for such files is {size} bytes. Write it as ASYNC_THROUGH, or as several files."
             )
         if self._upload_id is None:
-            self._upload_id = await self._objects.begin_upload(self._key)
+            self._upload_id = await self._objects.begin_upload(self._key, self._attributes)
         at_once = 1 if self._buffer.length >= LARGE_PART_BYTES else PARTS_AT_ONCE
         if len(self._parts) >= at_once:
             await self._parts[-at_once]
@@ -229,7 +235,7 @@ class S3Writer(UfsWriter):
     async def close(self, *, condition: Condition | None = None) -> str | None:
         if self._upload_id is None:
             async with self._buffer.loaded() as data:
-                return await self._objects.put(self._key, data, condition=condition)
+                return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
         tags = await self._all_parts()
         content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags, condition)
         self._upload_id = None
@@ -302,7 +308,7 @@ async def _copy_parts(
 ) -> None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
-    upload_id = await objects.begin_upload(target, **{name: about[name] for name in _KEPT if about.get(name)})
+    upload_id = await objects.begin_upload(target, await objects.attributes_of(source.key, about, with_tags=True))
 
     async def copy_part(number: int, begin: int, end: int) -> str:
         part = await objects.ask(

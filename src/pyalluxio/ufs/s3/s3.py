@@ -11,19 +11,21 @@ import contextlib
 import functools
 import logging
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from typing import Any
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsFileDoesNotExist
+from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
+from pyalluxio.ufs.s3.attributes import arguments_of, of_reply
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
 from pyalluxio.ufs.s3.connection import EXPRESS, Connection, connect, located
 from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
@@ -41,6 +43,7 @@ _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
 # The service replies to these after all data is copied.
 _SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
 _MOVED = ("PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException")
+_FOR_OBSTORE = frozenset({"ContentType", "ServerSideEncryption"})  # it would send `Expires` as user metadata
 _ALL_USERS = ("/global/AllUsers", "/global/AuthenticatedUsers")
 
 
@@ -57,6 +60,7 @@ class S3Objects(ObstoreObjects):
         # Separate threads: otherwise renaming a folder would block all other requests.
         self._slow_threads = ThreadPoolExecutor(settings.threads, thread_name_prefix="ufs-s3-copy")
         self._asks_for_owner = settings.inherits_acl
+        self._has_tags = settings.type_name == "s3"
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
         self.encryption = {"ServerSideEncryption": "AES256"} if settings.is_encrypted else {}
@@ -89,6 +93,20 @@ class S3Objects(ObstoreObjects):
         return translated(error, self._place, f"{self._bucket}/{key}")
 
     async def _ask(self, operation: str, **arguments: Any) -> Any:
+        if not isinstance(arguments.get("Tagging"), str):
+            return await self._send(operation, **arguments)
+        if self._has_tags:
+            try:
+                return await self._send(operation, **arguments)
+            except Exception as error:
+                if not isinstance(translated(error, self._place, self._bucket), NotOffered):
+                    raise
+        del arguments["Tagging"]
+        reply = await self._send(operation, **arguments)
+        self._do_without_tags()  # only now is it certain that they were the reason
+        return reply
+
+    async def _send(self, operation: str, **arguments: Any) -> Any:
         await self._store()
         assert self._connection is not None, "`_store` creates it"
         is_slow = operation in _SLOW
@@ -263,24 +281,69 @@ class S3Objects(ObstoreObjects):
                 log.warning("Objects of %s have no owner, since its access list cannot be read: %s", self._bucket, why)
         return self._permissions
 
+    # --- attributes ------------------------------------------------------------------------------------------------
+
+    async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
+        try:
+            reply = await self.ask("head_object", key, Key=key)
+            return _headed(key, reply), await self.attributes_of(key, reply, with_tags=with_tags)
+        except UfsFileDoesNotExist:
+            return None
+
+    async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes:
+        """Return the attributes in the reply to a HEAD request; without the tags if they may not be read."""
+        attributes = of_reply(reply, self.type_name)
+        if not self._has_tags or not (with_tags or reply.get("TagCount")):
+            return attributes
+        try:
+            tags = (await self.ask("get_object_tagging", key, Key=key)).get("TagSet", ())
+        except (NotOffered, UfsAccessDenied) as error:
+            log.debug("The tags of %s are unknown: %s", key, error)
+            return attributes
+        return replace(attributes, tags={tag["Key"]: tag["Value"] for tag in tags})
+
+    async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:
+        if not self._has_tags:
+            return
+        try:
+            if tags:
+                tag_set = [{"Key": name, "Value": value} for name, value in tags.items()]
+                await self._ask("put_object_tagging", Key=key, Tagging={"TagSet": tag_set})
+            else:
+                await self._ask("delete_object_tagging", Key=key)
+        except Exception as error:
+            if code_of(error) not in ("NotImplemented", "501"):
+                raise self._reason(error, key) from None
+            self._do_without_tags()
+
+    def _do_without_tags(self) -> None:
+        if self._has_tags:
+            self._has_tags = False
+            log.warning("The service of the bucket %s has no tags: only the cluster keeps them.", self._bucket)
+
     # --- bytes -----------------------------------------------------------------------------------------------------
 
-    async def put(self, key: str, data: bytes, *, condition: Condition | None = None) -> str | None:
+    async def put(
+        self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> str | None:
+        arguments = arguments_of(attributes, self.type_name) | self.encryption
         if condition is not None:
             await self._store()  # the conditions depend on the service
             find_own = functools.partial(self.hash_if_equal, key, data)
-            return await self._writes.write("put_object", key, condition, find_own, Body=data, **self.encryption)
-        if key.endswith("/") or len(data) > SMALL_BYTES:
+            return await self._writes.write("put_object", key, condition, find_own, Body=data, **arguments)
+        if key.endswith("/") or len(data) > SMALL_BYTES or not _FOR_OBSTORE.issuperset(arguments):
             # botocore's timeout applies between two pieces that it sends, obstore's until the reply.
             own = real_key(key, self._settings.folder_suffix)
-            done = await self.ask("put_object", key, Key=own, Body=data, **self.encryption)
+            done = await self.ask("put_object", key, Key=own, Body=data, **arguments)
             return str(done["ETag"]).strip('"')
-        return await super().put(key, data)
+        return await super().put(key, data, attributes=attributes)
 
-    async def create(self, key: str, length_bytes: int | None = None) -> UfsWriter:
+    async def create(
+        self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
+    ) -> UfsWriter:
         await self._store()  # the parts depend on the service
         limits = self._service.limits
-        return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max)
+        return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max, attributes)
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
         await self._store()
@@ -305,9 +368,10 @@ class S3Objects(ObstoreObjects):
         """Return an object's location as the source of a copy."""
         return {"Bucket": self._bucket, "Key": key}
 
-    async def begin_upload(self, key: str, **attributes: Any) -> str:
+    async def begin_upload(self, key: str, attributes: Attributes = NO_ATTRIBUTES) -> str:
         """Return the id of an upload in parts, which is billed until it is completed or aborted."""
-        begun = await self.ask("create_multipart_upload", key, Key=key, **attributes, **self.encryption)
+        arguments = arguments_of(attributes, self.type_name) | self.encryption
+        begun = await self.ask("create_multipart_upload", key, Key=key, **arguments)
         return str(begun["UploadId"])
 
     async def complete_upload(
