@@ -205,6 +205,7 @@ def create_directory(
     ttl_ms: int | None = None,
     ttl_action: str | None = None,
     xattr: Mapping[str, bytes] | None = None,
+    sync_interval_ms: int | None = None,
 ) -> Any:
     """Return the options of CreateDirectory; `xattr` as for `create_file`."""
     word = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
@@ -215,6 +216,8 @@ def create_directory(
         writeType=word,
         commonOptions=common(defaults, ttl_ms=ttl_ms, ttl_action=ttl_action, with_id=defaults.with_operation_ids),
     )
+    if sync_interval_ms is not None:
+        options.commonOptions.syncIntervalMs = sync_interval_ms
     if xattr:
         options.xattr.update(xattr)
         options.xattrPropStrat = pb.LEAF_NODE

@@ -367,6 +367,7 @@ class PathCalls:
         ttl_ms: int | None = None,
         ttl_action: str | None = None,
         xattr: Mapping[str, bytes] | None = None,
+        sync_interval_ms: int | None = None,
     ) -> None:
         """Create a directory, with `recursive` also its parents. If it exists: AlreadyExists unless `allow_exists`."""
         path = self._new_path(path)
@@ -381,6 +382,7 @@ class PathCalls:
             ttl_ms=ttl_ms,
             ttl_action=ttl_action,
             xattr=xattr,
+            sync_interval_ms=sync_interval_ms,
         )
         async with self._naming_files_on_the_way(path):
             await self._master.create_directory(path, wanted)
@@ -395,11 +397,13 @@ class PathCalls:
         delete_mount_point: bool = False,
         sync_parent_next_time: bool | None = None,
         file_id: int | None = None,
+        as_key: bool = False,
     ) -> None:
         """Delete a path. Without `recursive`, a directory that is not empty raises FailedPrecondition.
 
         `alluxio_only` keeps the data in the under storage; `unchecked` deletes it without comparing metadata. With
-        `file_id`, another file that has taken the path raises FailedPrecondition.
+        `file_id`, another file that has taken the path raises FailedPrecondition. With `as_key`, directories in a
+        bucket end with their last file unless they have a marker, as after a deletion by an S3 client.
         """
         path = self._path(path)
         wanted = options.delete(
@@ -411,6 +415,8 @@ class PathCalls:
             sync_parent_next_time=sync_parent_next_time,
             file_id=file_id,
         )
+        if as_key:
+            wanted.isKey = True
         await self._master.delete(path, wanted)
 
     async def rename(self, source: StrPath, target: StrPath) -> None:

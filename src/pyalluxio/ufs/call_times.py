@@ -29,6 +29,8 @@ OFFICIAL_NAMES = {
     "space": "GetSpace",
     "status": "GetStatus",
 }
+# Methods that only some storages have, and the ones that they count as.
+_SHORTCUTS = {"publish": "rename_file", "delete_object": "delete_file", "mark_directory": "make_directory"}
 
 
 class UfsCallTimes:
@@ -57,8 +59,9 @@ def timed(ufs: U, times: UfsCallTimes) -> U:
     """Count the calls of an under storage from now on; return the same object."""
     for method, name in OFFICIAL_NAMES.items():
         setattr(ufs, method, _Timed(ufs, method, name, times))
-    if hasattr(ufs, "publish"):
-        setattr(ufs, "publish", _Timed(ufs, "publish", OFFICIAL_NAMES["rename_file"], times))  # noqa: B010 - a method
+    for method, counted_as in _SHORTCUTS.items():
+        if hasattr(ufs, method):
+            setattr(ufs, method, _Timed(ufs, method, OFFICIAL_NAMES[counted_as], times))
     # Others list with `list`, which is counted already.
     if type(ufs).children is not Ufs.children:
         setattr(ufs, "tree", _TimedPages(ufs, "tree", OFFICIAL_NAMES["list"], times))  # noqa: B010 - a method

@@ -66,6 +66,11 @@ def open(uri: str, options: Mapping[str, str] | None = None, conf: Configuration
     return factory(uri, options or {}, conf)
 
 
+def is_bucket(uri: str) -> bool:
+    """Return whether a URI is that of an object store."""
+    return _factories.get(scheme_of(uri)) is _open_bucket
+
+
 def use_of_server_rights(uri: str, options: Mapping[str, str], conf: Configuration) -> str:
     """Return a clause that says how a mount would use the rights of the servers; "" if it has its own credentials.
 

@@ -138,7 +138,7 @@ def test_through_creates_in_the_under_storage_first(namespace: Namespace) -> Non
     """The fingerprint is what the next metadata sync compares; it is journaled separately, since the entry has none."""
     request = CreateDirectoryRequest("/a/b", recursive=True, mode=0o700, write_type=THROUGH)
     assert namespace.ask(create_directory.plan, request) == (
-        MakeDirectory("/a", "/ufs/a", 1, "root", "root", 0o755),
+        MakeDirectory("/a", "/ufs/a", 1, "root", "root", 0o755, is_implied=True),
         MakeDirectory("/a/b", "/ufs/a/b", 1, "root", "root", 0o700),
     )
     with pytest.raises(StalePlan):

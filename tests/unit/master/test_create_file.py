@@ -272,8 +272,8 @@ def test_persisted_create_makes_its_parents_first(namespace: Namespace) -> None:
     request = through("/a/b/f")
     steps = namespace.ask(create_file.plan, request)
     assert steps == (
-        MakeDirectory("/a", "/ufs/a", 1, "root", "root", 0o750),
-        MakeDirectory("/a/b", "/ufs/a/b", 1, "root", "root", 0o755),
+        MakeDirectory("/a", "/ufs/a", 1, "root", "root", 0o750, is_implied=True),
+        MakeDirectory("/a/b", "/ufs/a/b", 1, "root", "root", 0o755, is_implied=True),
     )
     results = UfsResults(
         {

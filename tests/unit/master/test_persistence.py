@@ -117,7 +117,7 @@ def test_steps(namespace: Namespace) -> None:
     file_id = waiting_file(namespace)
     mark_persisted(namespace, "/a")
     assert namespace.ask(persist_done.plan, file_id, TEMP) == (
-        MakeDirectory("/a/b", "/ufs/a/b", 1, "root", "root", 0o755),
+        MakeDirectory("/a/b", "/ufs/a/b", 1, "root", "root", 0o755, is_implied=True),
         PublishPersisted("/a/b/f", "/ufs/a/b/f", 1, TEMP, 5, "root", "root", 0o644),
     )
 

@@ -233,7 +233,7 @@ def test_persisted_source_moves_in_the_under_storage_first(namespace: Namespace)
     namespace.emit(UpdateInodeEntry(info.file_id, persistence_state=PERSISTED))
     request = RenameRequest("/d/f", "/e/f")
     assert namespace.ask(rename.plan, request) == (
-        MakeDirectory("/e", "/ufs/e", 1, "root", "root", 0o755),
+        MakeDirectory("/e", "/ufs/e", 1, "root", "root", 0o755, is_implied=True),
         Rename("/d/f", "/ufs/d/f", "/e/f", "/ufs/e/f", 1, False, is_target_free=True),
     )
     namespace.run(rename.run, request, UfsResults({"/e": StepResult(), "/d/f": StepResult()}))

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from pyalluxio.errors import FileAlreadyExists, Internal
-from pyalluxio.journal.entries import UpdateInodeEntry
-from pyalluxio.master.ops import checks, create_path
+from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
+from pyalluxio.master.ops import checks, create_path, key_folders
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_path import CreateRequest
 from pyalluxio.master.ops.file_info import FileInfo, file_info
@@ -12,6 +14,7 @@ from pyalluxio.master.ops.ufs_steps import NO_RESULTS, MakeDirectory, UfsResults
 from pyalluxio.master.state.acl import EXECUTE, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.master.state.inode_tree import inode as inode_of
 
 
 class CreateDirectoryRequest(CreateRequest):
@@ -26,14 +29,24 @@ def plan(context: ReadContext, request: CreateDirectoryRequest) -> tuple[UfsStep
     if not request.write_type.is_through or context.is_done(request.operation_id):
         return ()
     found = _check(context, request)
-    if found.is_complete:
-        return ()
+    if found.inode is not None:
+        if not _gets_marker(request):
+            return ()
+        marker = replace(create_path.parent_step(context, request.path, found.inode), is_implied=False, is_free=True)
+        return (*create_path.parent_steps(context, found, request), marker)
     mounts = context.mounts
     resolution = mounts.resolve(request.path)
     owner, group = create_path.creator(context, found.deepest)
     acl, _ = create_path.inherited_acl(found.deepest, owner, group, request.mode)
     target = MakeDirectory(request.path, resolution.ufs_path, resolution.mount.mount_id, acl.owner, acl.group, acl.mode)
+    if len(found.missing) == 1 and found.deepest.direct_children_loaded:
+        target = replace(target, is_free=True)
     return (*create_path.parent_steps(context, found, request), target)
+
+
+def _gets_marker(request: CreateDirectoryRequest) -> bool:
+    """Return whether an existing directory is stored again: an S3 client writes its key, which a bucket may lack."""
+    return request.write_type.is_through and key_folders.is_written(request.xattr)
 
 
 def run(context: OpContext, request: CreateDirectoryRequest, results: UfsResults = NO_RESULTS) -> FileInfo | None:
@@ -49,6 +62,12 @@ def run(context: OpContext, request: CreateDirectoryRequest, results: UfsResults
     found = _check(context, request)
     existing = found.inode
     if existing is not None:
+        if _gets_marker(request) and existing.persistence_state != PERSISTED:
+            result = results.at(request.path)
+            create_path.check_results(context, found, request, results)
+            create_path.persist_ancestors(context, found, results)
+            context.emit(create_path.persisted(existing.id, result))
+            existing = inode_of(context.tx, existing.id)
         if request.operation_id is not None:
             # The only record of the call: nothing changes, but a retry must not mistake the directory for another
             # caller's.
@@ -98,6 +117,10 @@ def _check(context: ReadContext, request: CreateDirectoryRequest) -> Lookup:
             raise FileAlreadyExists(f"Not allowed to create directory because path already exists: {request.path}")
         if not inode.is_directory:
             raise Internal(f'Path "{request.path}" already exists and is a file, not a directory.')
+        if _gets_marker(request):
+            checks.check_permission(context, found, WRITE)
+            checks.check_writable_mount(context, request.path)
+            checks.check_ufs_mode(context, request.path, "Creating a path")
         return found
     create_path.check(context, request)
     create_path.check_parents(found, recursive=request.recursive)

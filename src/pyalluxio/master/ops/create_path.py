@@ -17,7 +17,7 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, limits
+from pyalluxio.master.ops import checks, key_folders, limits
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StepResult, UfsResults
 from pyalluxio.master.ops.write_type import WriteType
@@ -104,14 +104,20 @@ def parent_steps(context: ReadContext, found: Lookup, request: CreateRequest) ->
             continue
         if depth < len(found.inodes):
             inode = found.inodes[depth]
-            if inode.persistence_state == PERSISTED:
-                continue
-            owner, group, mode = inode.owner, inode.group, inode.mode
+            if inode.persistence_state != PERSISTED:
+                steps.append(parent_step(context, path, inode))
         else:
             owner, group = creator(context, found.deepest)
-            mode = context.settings.directory_mode
-        steps.append(MakeDirectory(path, mounts.resolve(path).ufs_path, mount.mount_id, owner, group, mode))
+            mode, ufs_path = context.settings.directory_mode, mounts.resolve(path).ufs_path
+            steps.append(MakeDirectory(path, ufs_path, mount.mount_id, owner, group, mode, is_implied=True))
     return steps
+
+
+def parent_step(context: ReadContext, path: str, directory: Inode) -> MakeDirectory:
+    """Return the step that stores an existing directory, since a path below it is about to be stored."""
+    ufs_path, mount = context.mounts.resolve(path)
+    is_implied = not key_folders.is_written(directory.xattr)
+    return MakeDirectory(path, ufs_path, mount.mount_id, directory.owner, directory.group, directory.mode, is_implied)
 
 
 def check_results(context: ReadContext, found: Lookup, request: CreateRequest, results: UfsResults) -> None:
@@ -139,6 +145,8 @@ def persist_ancestors(context: OpContext, found: Lookup, results: UfsResults) ->
 def persisted(inode_id: int, result: StepResult) -> UpdateInodeEntry:
     """Return the entry that marks a directory persisted, with its attributes in the under storage."""
     entry = UpdateInodeEntry(id=inode_id, persistence_state=PERSISTED, group=result.group or None)
+    # Without it, the next sync would give the directory the owner and mode of the whole bucket.
+    entry.ufs_fingerprint = result.fingerprint or None
     if result.adopted:
         entry.owner, entry.mode = result.owner or None, result.mode
         entry.last_modification_time_ms = result.last_modified_ms
@@ -253,14 +261,7 @@ def existing_parents(context: ReadContext, path: str) -> tuple[MakeDirectory, ..
     found = lookup(context.tx, path)
     mount = context.mounts.mount_of(path)
     return tuple(
-        MakeDirectory(
-            parent_path,
-            context.mounts.resolve(parent_path).ufs_path,
-            mount.mount_id,
-            parent.owner,
-            parent.group,
-            parent.mode,
-        )
+        parent_step(context, parent_path, parent)
         for depth, parent in enumerate(found.inodes[: len(found.names)])
         if paths.is_below(parent_path := found.path_of(depth), mount.path)
     )

@@ -29,7 +29,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeDirectoryEntry,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, hidden_files, live_writers, older_version
+from pyalluxio.master.ops import checks, hidden_files, key_folders, live_writers, older_version
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.tree_walk import CHUNK_INODES, TreeWalk, again
 from pyalluxio.master.ops.ufs_steps import (
@@ -72,6 +72,7 @@ class DeleteRequest(Struct):
     operation_id: OperationId | None = None
     unfinished_id: int | None = None  # delete only this file, and only if its writer has abandoned it
     file_id: int | None = None  # delete only this file
+    is_key: bool = False  # as in a bucket: its directory gets no marker; see `namespace/empty_prefixes.py`
 
 
 class UfsOutcome(Struct):
@@ -119,9 +120,11 @@ class DeletePlan(Struct):
 
     refused     paths that the caller may not delete, with everything below them
     unfinished  ids of files that are being written through: objects at their paths may be another program's
+    keeps_parent  the directory above `path` stays in a bucket, even if it is empty afterwards
     """
 
     path: str
+    keeps_parent: bool = True
     nodes: dict[str, Node] = field(default_factory=dict)
     mount_points: set[str] = field(default_factory=set)
     refused: set[str] = field(default_factory=set)
@@ -147,10 +150,11 @@ class DeletePlan(Struct):
             if not node.is_in_ufs or path in blocked or covered.covers(path):
                 continue
             covered.deleted.add(path)
+            keeps_parent = self.keeps_parent or path != self.path
             if node.is_directory:
-                steps.append(DeleteDirectory(path, node.ufs_path, node.mount_id))
+                steps.append(DeleteDirectory(path, node.ufs_path, node.mount_id, keeps_parent))
             else:
-                steps.append(DeleteFile(path, node.ufs_path, node.mount_id, self.unfinished.get(path)))
+                steps.append(DeleteFile(path, node.ufs_path, node.mount_id, self.unfinished.get(path), keeps_parent))
         return tuple(steps), outcome
 
     def looks(self, results: UfsResults) -> tuple[LookAgain, ...]:
@@ -242,10 +246,10 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     is_given_up = request.unfinished_id is not None
     if (request.alluxio_only and not is_given_up) or context.is_done(request.operation_id):
         return None
-    _, inode = _check(context, request)
+    top, inode = _check(context, request)
     if request.alluxio_only and not inode.completed:
         return None  # a complete file may have been persisted meanwhile, which its writer cannot know
-    planned = DeletePlan(request.path)
+    planned = DeletePlan(request.path, _keeps_parent(request, inode, top.inodes[-2]))
     listed = None if request.unchecked else UfsOutcome(planned.mount_points)
     _add_node(context, planned, request.path, inode, listed)
     walk = TreeWalk(inode, request.path)
@@ -261,6 +265,16 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     for path in (request.path, *planned.mount_points):
         checks.check_ufs_mode(context, path, "Deleting")
     return planned
+
+
+def _keeps_parent(request: DeleteRequest, inode: Inode, parent: Inode) -> bool:
+    """Return whether a bucket has to keep the directory of a deleted path, with a marker if necessary."""
+    if request.is_key or key_folders.is_upload(inode.xattr) or key_folders.is_upload(parent.xattr):
+        return False
+    if inode.is_directory or (inode.completed and not paths.is_temporary(request.path)):
+        return True
+    # A write that failed. Its directory counts as stored since the write began, but may have no key.
+    return parent.child_count == 1 and not key_folders.is_implied(parent.xattr)
 
 
 def _add_node(context: ReadContext, planned: DeletePlan, path: str, inode: Inode, listed: UfsOutcome | None) -> None:

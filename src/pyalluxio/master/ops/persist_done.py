@@ -20,11 +20,10 @@ from pyalluxio.journal.entries import (
     UpdateInodeEntry,
     UpdateInodeFileEntry,
 )
-from pyalluxio.master.ops import checks, older_version
+from pyalluxio.master.ops import checks, create_path, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
-    MakeDirectory,
     PublishPersisted,
     ReadFingerprint,
     UfsResults,
@@ -77,10 +76,7 @@ def plan(context: ReadContext, inode_id: int, temp_ufs_path: str) -> tuple[UfsSt
     for depth in range(1, len(found.names)):
         parent, parent_path = found.inodes[depth], found.path_of(depth)
         if paths.is_below(parent_path, mount.path) and parent.persistence_state != PERSISTED:
-            parent_ufs_path = context.mounts.resolve(parent_path).ufs_path
-            steps.append(
-                MakeDirectory(parent_path, parent_ufs_path, mount.mount_id, parent.owner, parent.group, parent.mode)
-            )
+            steps.append(create_path.parent_step(context, parent_path, parent))
     steps.append(
         PublishPersisted(
             path,
@@ -178,7 +174,10 @@ def persist_ancestors(context: OpContext, inode: Inode, path: str, results: UfsR
     while paths.is_below(at, mount.path):
         parent = inode_of(context.tx, parent_id)
         if parent.persistence_state != PERSISTED:
-            context.emit(UpdateInodeEntry(id=parent.id, persistence_state=PERSISTED, group=results.group_at(at)))
+            entry = UpdateInodeEntry(id=parent.id, persistence_state=PERSISTED, group=results.group_at(at))
+            if (made := results.by_path.get(at)) is not None and not made.adopted:
+                entry.ufs_fingerprint = made.fingerprint or None
+            context.emit(entry)
         at, parent_id = paths.parent(at), parent.parent_id
 
 

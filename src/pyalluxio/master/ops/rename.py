@@ -115,10 +115,19 @@ def plan(context: ReadContext, request: RenameRequest) -> tuple[UfsStep, ...]:
                 replaced,
                 is_target_free=is_hidden or (checked.replaced is None and not request.replaces_file),
                 is_hidden=is_hidden,
-                is_only_older=checked.inode.persistence_state != PERSISTED,
+                is_only_older=checked.inode.persistence_state != PERSISTED or _awaits_first_file(context, checked),
             )
         )
     return tuple(steps)
+
+
+def _awaits_first_file(context: ReadContext, checked: _Checked) -> bool:
+    """Return whether a directory only counts as stored for files that are still written: a bucket lacks it so far."""
+    if not checked.inode.is_directory:
+        return False
+    below = list(islice(children_first(context.tx, checked.inode, checked.source.path), EXAMINED_MAX))
+    stored = [inode for _, inode in below if not inode.is_directory and older_version.is_stored(inode)]
+    return len(below) < EXAMINED_MAX and bool(stored) and not any(inode.completed for inode in stored)
 
 
 def known_by(context: ReadContext, path: str) -> tuple[StoredFile, ...]:
@@ -336,15 +345,4 @@ def _unpersisted_parents(context: ReadContext, target: Lookup) -> list[tuple[str
 
 
 def _parent_steps(context: ReadContext, target: Lookup) -> list[MakeDirectory]:
-    mounts = context.mounts
-    return [
-        MakeDirectory(
-            path,
-            mounts.resolve(path).ufs_path,
-            mounts.mount_of(path).mount_id,
-            inode.owner,
-            inode.group,
-            inode.mode,
-        )
-        for path, inode in _unpersisted_parents(context, target)
-    ]
+    return [create_path.parent_step(context, path, inode) for path, inode in _unpersisted_parents(context, target)]

@@ -18,6 +18,7 @@ from pyalluxio.journal.entries import PERSISTED, UpdateInodeDirectoryEntry
 from pyalluxio.master.ops import load_metadata, sync_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
+from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.sync_metadata import Change, decide
@@ -241,8 +242,8 @@ def _unlisted_above(context: ReadContext, area: Area, position: str) -> list[tup
 
 
 def is_reserved(name: str) -> bool:
-    """Return whether a name belongs to a temporary file, or to the folder for files that are being persisted."""
-    return name == PERSISTENCE_FOLDER or paths.is_temporary(name)
+    """Return whether a name belongs to a temporary file, or to a folder for uploads or files being persisted."""
+    return name in (PERSISTENCE_FOLDER, BOOKKEEPING) or paths.is_temporary(name)
 
 
 # --- applying ------------------------------------------------------------------------------------------------------

@@ -17,7 +17,10 @@ class MakeDirectory(Struct, frozen=True):
     """Create one directory, whose parent must exist.
 
     If it cannot be created because a directory is there, its attributes are adopted; a file there is INVALID_ARGUMENT,
-    anything else UNKNOWN.
+    anything else UNKNOWN. In a bucket this stores a marker, without a look at the parent or at an existing directory.
+
+    is_implied  it is only needed for a path below it. A bucket gets no request then: that path will imply it
+    is_free     the listing of its parent had no file with this name
     """
 
     path: str
@@ -26,26 +29,34 @@ class MakeDirectory(Struct, frozen=True):
     owner: str
     group: str
     mode: int
+    is_implied: bool = False
+    is_free: bool = False
 
 
 class DeleteFile(Struct, frozen=True):
     """Delete a file; a missing one is not an error. A failure becomes the result's `error`.
 
     unfinished_id  the file is still being written through: only the object that its worker has stored is deleted
+    keeps_parent   in a bucket, its directory gets a marker if nothing else is in it
     """
 
     path: str
     ufs_path: str
     mount_id: int
     unfinished_id: int | None = None
+    keeps_parent: bool = True
 
 
 class DeleteDirectory(Struct, frozen=True):
-    """Delete a directory with everything in it, if it exists. A failure becomes the result's `error`."""
+    """Delete a directory with everything in it, if it exists. A failure becomes the result's `error`.
+
+    keeps_parent  as in `DeleteFile`
+    """
 
     path: str
     ufs_path: str
     mount_id: int
+    keeps_parent: bool = True
 
 
 class DeleteKnownDirectory(Struct, frozen=True):
@@ -71,7 +82,8 @@ class Rename(Struct, frozen=True):
     is_target_free  nothing that was stored is at the target in the namespace. If the storage has a file there
                     nevertheless, it is another program's data: FileAlreadyExists, and nothing changes.
     is_hidden       the namespace has a file at the target, which hides the other program's
-    is_only_older   the storage has at most an older version of the file: if that is missing, there is nothing to rename
+    is_only_older   the storage has at most an older version of the file, or the directory has only files that are not
+                    stored yet: if the source is missing, there is nothing to rename
     """
 
     path: str

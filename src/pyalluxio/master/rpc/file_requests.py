@@ -135,6 +135,7 @@ def delete_request(message: Any) -> DeleteRequest:
         operation_id=operation_id_of(options.commonOptions),
         unfinished_id=options.unfinishedFileId if options.HasField("unfinishedFileId") else None,
         file_id=options.fileId if options.HasField("fileId") else None,
+        is_key=options.isKey and not options.alluxioOnly,
     )
 
 

@@ -21,7 +21,7 @@ from pyalluxio.errors import (
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.loads import Loads
-from pyalluxio.master.namespace import lost_versions
+from pyalluxio.master.namespace import empty_prefixes, lost_versions
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.path_times import Descendants
@@ -55,6 +55,7 @@ from pyalluxio.master.rpc.mount_calls import MountCalls
 from pyalluxio.master.rpc.read_calls import ReadCalls
 from pyalluxio.master.rpc.sync_calls import SyncCalls
 from pyalluxio.master.rpc.writers import Writers
+from pyalluxio.master.state import features
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
@@ -294,7 +295,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             descendants = Descendants.ALL if wanted.recursive else Descendants.ONE
             await self._metadata.access_existing(wanted.path, loading, descendants)
             await self._keep_stored_version(call.user, wanted)
-        await self._master.change(call.user, wanted)
+        if wanted.is_key:
+            with self._master.view(call.user) as context:
+                wanted.is_key = features.is_on(context.tx, features.Feature.DELETED_KEYS)
+        if wanted.is_key:
+            await empty_prefixes.delete_key(self._master, call.user, wanted)
+        else:
+            await self._master.change(call.user, wanted)
         return messages.DeletePResponse()
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:

@@ -35,6 +35,8 @@ class Feature(Enum):
     PUBLISHED_CONTENT = (2, "the stored object of an incomplete file is recorded")
     # An older leader would ignore the condition in a rename, and could not read the intent of one.
     CONDITIONAL_REPLACE = (3, "a file replaces another one only if the path still has it")
+    # An older leader could not read the intent of such a deletion.
+    DELETED_KEYS = (3, "a deletion by the S3 endpoint leaves no folder marker")
 
     @property
     def level(self) -> int:

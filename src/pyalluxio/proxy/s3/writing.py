@@ -166,6 +166,11 @@ async def write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
                 raise Refusal("ObjectParentIsFile", f'"{path}" is a file, and cannot be a folder, too.') from None
             if only_new and found.xattr.get(FOLDER) == WRITTEN:
                 raise conditions.failure(attributes.ETAG_OF_NOTHING) from None
+            if found.xattr.get(FOLDER) != WRITTEN:  # a bucket may only have keys below it
+                write_type = request.settings.write_type
+                await fs.create_directory(
+                    path, write_type=write_type, xattr=attributes.filled(xattr), allow_exists=True
+                )
             if any(found.xattr.get(name, b"") != value for name, value in xattr.items()):
                 await fs.set_attribute(path, xattr=xattr)
 

@@ -379,7 +379,7 @@ class DeletePResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class DeletePOptions(_message.Message):
-    __slots__ = ("recursive", "alluxioOnly", "unchecked", "commonOptions", "syncParentNextTime", "deleteMountPoint", "unfinishedFileId", "fileId")
+    __slots__ = ("recursive", "alluxioOnly", "unchecked", "commonOptions", "syncParentNextTime", "deleteMountPoint", "unfinishedFileId", "fileId", "isKey")
     RECURSIVE_FIELD_NUMBER: _ClassVar[int]
     ALLUXIOONLY_FIELD_NUMBER: _ClassVar[int]
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
@@ -388,6 +388,7 @@ class DeletePOptions(_message.Message):
     DELETEMOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     UNFINISHEDFILEID_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
+    ISKEY_FIELD_NUMBER: _ClassVar[int]
     recursive: bool
     alluxioOnly: bool
     unchecked: bool
@@ -396,7 +397,8 @@ class DeletePOptions(_message.Message):
     deleteMountPoint: bool
     unfinishedFileId: int
     fileId: int
-    def __init__(self, recursive: _Optional[bool] = ..., alluxioOnly: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., syncParentNextTime: _Optional[bool] = ..., deleteMountPoint: _Optional[bool] = ..., unfinishedFileId: _Optional[int] = ..., fileId: _Optional[int] = ...) -> None: ...
+    isKey: bool
+    def __init__(self, recursive: _Optional[bool] = ..., alluxioOnly: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., syncParentNextTime: _Optional[bool] = ..., deleteMountPoint: _Optional[bool] = ..., unfinishedFileId: _Optional[int] = ..., fileId: _Optional[int] = ..., isKey: _Optional[bool] = ...) -> None: ...
 
 class DeletePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -1,0 +1,105 @@
+"""Deletes keys as a bucket does, for the S3 endpoint: a directory ends with its last key, unless it has a marker.
+
+The namespace does not know which directories have markers, since other programs write them, too. So the bucket is asked
+once for each directory that has become empty here. A directory at the top is a bucket of the endpoint, and stays.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import aclosing
+from functools import partial
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, NotLeader, UfsFileDoesNotExist
+from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, XAttrStrategy
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.ops import checks, key_folders
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.delete import DeleteRequest, remove_inode
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+
+log = logging.getLogger(__name__)
+
+# Azure may keep real directories, which nothing tells from markers.
+_WITH_DIRECTORIES = ("abfs", "wasb")
+
+
+async def delete_key(master: FileSystemMaster, user: str, request: DeleteRequest) -> None:
+    """Delete a path, and the directories that ended with it in a bucket.
+
+    Raises:   DirectoryNotEmpty: only the directory's marker was deleted.  What a deletion raises.
+    """
+    try:
+        await master.change(user, request)
+    except DirectoryNotEmpty:
+        await _unmark(master, request.path)
+        raise
+    path = paths.parent(request.path)
+    try:
+        while await _forget_if_ended(master, path):
+            path = paths.parent(path)
+    except NotLeader:
+        raise
+    except AlluxioError as error:
+        log.info("The empty directory %s stays until its metadata is synced: %s", path, error)
+
+
+async def _unmark(master: FileSystemMaster, path: str) -> None:
+    fence = master.pipeline.fence()
+    with master.view() as context:
+        ufs_path, mount = context.mounts.resolve(path)
+        ufs = master.under_storages.of_mount(mount.mount_id)
+        if not isinstance(ufs, ObjectUfs) or ufs.type_name.startswith(_WITH_DIRECTORIES) or mount.path == path:
+            return
+        checks.check_ufs_mode(context, path, "Deleting")
+    await fence.confirm()
+    await ufs.unmark_directory(ufs_path)
+
+
+async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
+    """Remove an empty directory from the namespace if its bucket no longer has it; return whether it was removed."""
+    fence = master.pipeline.fence()
+    with master.view() as context:
+        ufs_path, mount = context.mounts.resolve(path)
+        ufs = master.under_storages.of_mount(mount.mount_id)
+        if not isinstance(ufs, ObjectUfs) or _empty(master, context, path) is None:
+            return False
+    async with master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
+        await master.pipeline.submit(lambda batch: None)
+        with master.view() as context:
+            directory = _empty(master, context, path)
+        if directory is None:
+            return False
+        if paths.parent(path) == paths.ROOT:
+            await fence.confirm()
+            await ufs.keep_parent(f"{ufs_path}/key")
+            return False
+        try:
+            async with aclosing(ufs.children(ufs_path)) as parts:  # type: ignore[type-var]
+                has_only_marker = not await anext(parts, None)
+        except UfsFileDoesNotExist:
+            await master.write(None, lambda context: remove_inode(context, directory, path), (path,), lock)
+            return True
+        is_marked = has_only_marker and not ufs.type_name.startswith(_WITH_DIRECTORIES)
+        if is_marked and key_folders.is_implied(directory.xattr):
+            await master.write(None, partial(_show_marker, directory=directory), (path,), lock)
+        return False
+
+
+def _empty(master: FileSystemMaster, context: ReadContext, path: str) -> Inode | None:
+    """Return the stored directory at a path if it is empty, and not known to have a marker."""
+    inode = lookup(context.tx, path).inode
+    if inode is None or not inode.is_directory or inode.child_count or inode.persistence_state != PERSISTED:
+        return None
+    stays = path in context.mounts.mounts or key_folders.is_written(inode.xattr) or master.reserved.has_any_in(path)
+    return None if stays else inode
+
+
+def _show_marker(context: OpContext, directory: Inode) -> None:
+    """Record that another program has written the key of a directory, so that the endpoint lists and keeps it."""
+    xattr = {key_folders.FOLDER: key_folders.WRITTEN}
+    context.emit(UpdateInodeEntry(id=directory.id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
