@@ -192,7 +192,7 @@ class UfsWriter(ABC):
     async def close(self, *, condition: Condition | None = None) -> str | None:
         """Publish the file, replacing one of the same name, durably; return its content hash if the store has one.
 
-        Raises:   ConditionFailed; the caller then aborts the writer.
+        Raises:   ConditionFailed; the caller then aborts the writer. That of a bucket may be closed again instead.
         """
 
     @abstractmethod
@@ -230,6 +230,10 @@ class Ufs(ABC):
     @abstractmethod
     async def status(self, path: str) -> UfsStatus | None:
         """Return the status of `path`, following links, or None if it does not exist."""
+
+    async def status_of_written(self, path: str, length_bytes: int, content_hash: str) -> UfsStatus | None:
+        """Return the status of a file that a writer has just published. A bucket needs no request, and has no time."""
+        return await self.status(path)
 
     @abstractmethod
     async def list(self, path: str) -> list[UfsStatus] | None:

@@ -98,6 +98,11 @@ class ObjectUfs(Ufs):
         permissions = await self._objects.permissions()
         return _directory_status(_name(key), permissions) if found is None else _file_status(found, permissions)
 
+    async def status_of_written(self, path: str, length_bytes: int, content_hash: str) -> UfsStatus | None:
+        key = key_of(path)
+        found = Stored(key, length_bytes, None, content_hash, await self._objects.writes_opaque_hashes(key))
+        return _file_status(found, await self._objects.permissions())
+
     async def list(self, path: str) -> list[UfsStatus] | None:
         key = key_of(path)
         prefix = _below(key)

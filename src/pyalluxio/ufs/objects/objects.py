@@ -69,6 +69,10 @@ class Objects(ABC):
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - not every service has them
         """Replace the tags of an object. Raises UfsFileDoesNotExist."""
 
+    async def writes_opaque_hashes(self, sample: str) -> bool:
+        """Return `is_hash_opaque` of new objects, one of which is `sample`; rarely a request."""
+        return False
+
     @abstractmethod
     def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
         """Yield every object whose key begins with `prefix`, in order of keys.

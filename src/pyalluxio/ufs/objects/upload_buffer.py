@@ -19,6 +19,7 @@ from io import BytesIO
 from typing import BinaryIO, Final
 
 from pyalluxio.errors import ResourceExhausted
+from pyalluxio.ufs.interface import ConditionFailed
 
 PROPERTY: Final = "alluxio.underfs.object.store.upload.memory.max"
 FOLDERS: Final = "alluxio.tmp.dirs"
@@ -106,7 +107,8 @@ class UploadBuffer:
 
     @asynccontextmanager
     async def loaded(self) -> AsyncIterator[bytes]:
-        """Give the content in one piece, and discard the buffer afterwards."""
+        """Give the content in one piece, and discard the buffer afterwards, unless a condition has failed."""
+        is_kept = False
         try:
             if isinstance(self._file, BytesIO):
                 yield self._file.getvalue()
@@ -115,8 +117,12 @@ class UploadBuffer:
                 with self._explained():
                     data = await asyncio.to_thread(self.rewound().read, self.length)
                 yield data
+        except ConditionFailed:
+            is_kept = True
+            raise
         finally:
-            self.discard()
+            if not is_kept:
+                self.discard()
 
     def discard(self) -> None:
         """Free the memory or the file; may be repeated."""

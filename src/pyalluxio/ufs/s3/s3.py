@@ -197,6 +197,9 @@ class S3Objects(ObstoreObjects):
             else:
                 arguments["ContinuationToken"] = found["NextContinuationToken"]
 
+    async def writes_opaque_hashes(self, sample: str) -> bool:
+        return not self._settings.is_encrypted and await self._are_opaque([Stored(sample, 1)])
+
     async def _are_opaque(self, objects: Sequence[Stored]) -> bool:
         """Return whether the ETags of these listed objects are not MD5s."""
         if self._settings.are_etags_md5 is not None:
