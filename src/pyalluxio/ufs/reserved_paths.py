@@ -14,6 +14,8 @@ import re
 from functools import lru_cache
 
 PERSISTENCE_FOLDER = ".alluxio_ufs_persistence"
+# For files that met another program's when they were persisted. Unlike the others, it is synced and shown to clients.
+CONFLICTS_FOLDER = ".alluxio_conflicts"
 _BLOCKS_FOLDER = ".alluxio_ufs_blocks.alluxio.0x1D91AC0E01AB0165.tmp"
 
 # The content, or the temporary file of a store that needs one.

@@ -13,6 +13,9 @@ Rules, those of Alluxio 2.9 unless marked as different:
   never counts as empty.
 - differs: deleting the last file of a directory does not delete the directory. 2.9 writes markers when it lists
   directories.
+
+Every request takes a round trip and costs money. So the master, which knows what is at a path, has methods that leave
+out the checks of the `Ufs` interface: `delete_object`, `mark_directory` and others.
 """
 
 from __future__ import annotations
@@ -37,6 +40,7 @@ from pyalluxio.errors import (
     DirectoryNotEmpty,
     InvalidArgument,
     NotLeader,
+    UfsAccessDenied,
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
@@ -62,6 +66,7 @@ from pyalluxio.ufs.interface import (
 from pyalluxio.ufs.key_order import in_key_order
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored, is_marker
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.ufs.sorted_names import SortedNames
 
 log = logging.getLogger(__name__)
@@ -102,6 +107,10 @@ class ObjectUfs(Ufs):
         key = key_of(path)
         found = Stored(key, length_bytes, None, content_hash, await self._objects.writes_opaque_hashes(key))
         return _file_status(found, await self._objects.permissions())
+
+    async def status_of_directory(self, path: str) -> UfsStatus:
+        """Return the status that a directory has once any key is in it, without a request."""
+        return _directory_status(_name(key_of(path)), await self._objects.permissions())
 
     async def list(self, path: str) -> list[UfsStatus] | None:
         key = key_of(path)
@@ -281,11 +290,20 @@ class ObjectUfs(Ufs):
         await self._keep_parent(key)
         return True
 
+    async def delete_object(self, path: str) -> None:
+        """Delete the object with exactly this key, if there is one; its directory may vanish with it."""
+        await self._objects.delete([_writable(path)])
+
     async def _keep_parent(self, key: str) -> None:
+        if not is_temporary(f"/{key}"):
+            await self.keep_parent(f"/{key}")
+
+    async def keep_parent(self, path: str) -> None:
         """Keep the directory of a deleted object, if it was the last one there."""
-        parent = key.rpartition("/")[0]
+        parent = key_of(path).rpartition("/")[0]
         is_ours = parent == self._root or parent.startswith(_below(self._root))
-        if not parent or not is_ours or not self._keeps_parents or is_temporary(f"/{key}"):
+        is_internal = is_temporary(f"/{parent}") or CONFLICTS_FOLDER in parent.split("/")
+        if not parent or not is_ours or not self._keeps_parents or is_internal:
             return
         if not await self._has_below(parent):
             await self._objects.put(self._objects.marker(parent), b"")
@@ -326,6 +344,26 @@ class ObjectUfs(Ufs):
             await self._objects.put(self._objects.marker(directory), b"")
         return True
 
+    async def mark_directory(self, path: str, *, may_be_file: bool) -> None:
+        """Store the marker of a directory, whether or not it and its parents exist.
+
+        Raises:   AlreadyExists: with `may_be_file`, if it is one.
+        """
+        if not key_of(path):
+            return
+        key = _writable(path)
+        if may_be_file and await self._file(key) is not None:
+            raise AlreadyExists(f"Cannot make directory {path}: {key} is a file.")
+        try:
+            await self._objects.put(self._objects.marker(key), b"")
+        except UfsAccessDenied:
+            if not await self._has_below(key):  # one that exists needs no right to write
+                raise
+
+    async def unmark_directory(self, path: str) -> None:
+        """Delete the marker of a directory that has content."""
+        await self._objects.delete([self._objects.marker(_writable(path))])
+
     async def _is_directory(self, key: str, wanted: str) -> bool:
         """Return whether a key is a directory. Raises AlreadyExists: it is a file."""
         if await self._file(key) is not None:
@@ -341,7 +379,9 @@ class ObjectUfs(Ufs):
         if not await self._has_below(parent):
             raise UfsFileDoesNotExist(f"Under storage path {parent} does not exist.")
 
-    async def delete_directory(self, path: str, *, recursive: bool = False, confirm: Confirm | None = None) -> bool:
+    async def delete_directory(
+        self, path: str, *, recursive: bool = False, confirm: Confirm | None = None, keeps_parent: bool = True
+    ) -> bool:
         key = key_of(path)
         if key and await self._file(key) is not None:
             raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.")
@@ -357,7 +397,8 @@ class ObjectUfs(Ufs):
                 await self._objects.delete(keys)
         if is_there and key:
             await self._objects.delete([key])  # an empty object of that name
-            await self._keep_parent(key)
+            if keeps_parent:
+                await self._keep_parent(key)
         return is_there
 
     async def is_rename_under_way(self, source: str, target: str) -> bool:
