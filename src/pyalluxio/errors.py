@@ -304,6 +304,12 @@ class BlockHasNoCopy(Unavailable):
     """Neither a live worker nor the under storage has the block; only a worker that restarts can bring it back."""
 
 
+class FileUnreadable(Unavailable, _SystemError):
+    """A client has given up a read: neither a worker nor the under storage delivered a block in time."""
+
+    errno = errno.EIO
+
+
 class BlockAlreadyExists(AlreadyExists):
     pass
 

@@ -13,15 +13,20 @@ from tests.e2e.own_mounts import call, mount, needs_mounts
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 
+def mounting(root: Path) -> dict[str, str]:
+    return {"alluxio.master.mount.table.root.ufs": str(root), "alluxio.master.ufs.outage.wait": "0"}
+
+
 def run(folder: Path) -> None:
     """Lose the mount of a running cluster, restart its master without it, and mount it again."""
     disk = folder / "disk"
     disk.mkdir()
     mount(disk, "16m")
-    with cluster.running(folder / "cluster", master={"alluxio.master.mount.table.root.ufs": str(disk)}) as running:
+    with cluster.running(folder / "cluster", master=mounting(disk)) as running:
         through = {"user_file_writetype_default": "CACHE_THROUGH"}
         for name in ("a", "b"):
             assert running.alluxio("fs", "touch", f"/{name}", **through).returncode == 0
+        assert running.alluxio("fs", "ls", "/").returncode == 0
         # Bound elsewhere, its files outlive the unmounting.
         kept = folder / "kept"
         kept.mkdir()
@@ -54,10 +59,11 @@ def run_with_a_share(folder: Path) -> None:
         subprocess.run(["mount", "--bind", str(nas), str(share)], check=True, timeout=10)
 
     mount_share()
-    with cluster.running(folder / "cluster", master={"alluxio.master.mount.table.root.ufs": str(root)}) as running:
+    with cluster.running(folder / "cluster", master=mounting(root)) as running:
         through = {"user_file_writetype_default": "CACHE_THROUGH"}
         for name in ("/share/a", "/beside", "/share/deep/b"):
             assert running.alluxio("fs", "touch", name, **through).returncode == 0, name
+        assert running.alluxio("fs", "ls", "-R", "/").returncode == 0
         for is_restarted in (False, True):
             subprocess.run(["umount", str(share)], check=True, timeout=10)
             if is_restarted:
@@ -97,6 +103,7 @@ def test_a_master_starts_without_its_under_storage(tmp_path: Path) -> None:
         away = running.ufs.with_name("away")
         with running.file_system(user_file_writetype_default="CACHE_THROUGH") as fs:
             fs.write_bytes("/cached", b"before")
+            assert len(fs.list_status("/")) == 1
             running.ufs.rename(away)
             running.master.kill()
             running.master.start()

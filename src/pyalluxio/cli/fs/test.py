@@ -37,6 +37,9 @@ def command(invocation: Invocation, /, words: tuple[str, ...], **questions: bool
 
     async def work(fs: AsyncFileSystem) -> int:
         status = await fs.get_status(words[0])
+        if question == "not_empty" and status.is_directory and not status.length:
+            # Its length counts only the children that are loaded.
+            return TRUE if await fs.list_status(words[0]) else FALSE
         return TRUE if answer(question, status) else FALSE
 
     try:

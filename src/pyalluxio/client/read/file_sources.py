@@ -27,6 +27,7 @@ from pyalluxio.client.read.failover import BlockRead, Sources
 from pyalluxio.errors import (
     AlluxioError,
     BlockHasNoCopy,
+    FileUnreadable,
     InvalidArgument,
     NotFound,
     OutOfRange,
@@ -250,7 +251,8 @@ class FileSources(Sources):
         """Return a worker's error with the path of the file, since a worker knows only blocks."""
         if error.status not in _RETRYABLE_WITHOUT_UFS or isinstance(error, BlockHasNoCopy):
             return error
-        return from_status(error.status, f"Cannot read {self.status.path}: {error}")
+        text = f"Cannot read {self.status.path}: {error}"
+        return FileUnreadable(text) if error.status is Status.UNAVAILABLE else from_status(error.status, text)
 
     def _has_no_replica(self, error: AlluxioError) -> bool:
         """Return whether no worker has the block, or the one that was known to have it has evicted it."""

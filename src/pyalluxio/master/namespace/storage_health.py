@@ -87,8 +87,7 @@ class StorageHealth:
             self._answered()
             raise
         except AlluxioError as error:
-            self._has_failed = True
-            self._suspect_in(SLOW_S)
+            self.note_failure()
             raise StorageFailed(f"{what}: {error}", may_pass=isinstance(error, UfsError)) from error
         except TimeoutError:
             if not limit.expired():
@@ -118,6 +117,19 @@ class StorageHealth:
                     await asyncio.wait_for(self._is_back.wait(), left_s)
             else:
                 await asyncio.sleep(min(left_s, _RETRIES.pause_s(failures)))
+
+    async def until_back(self, what: str) -> None:
+        """Wait while the storage is away, as long as `insist` would. Raises StorageFailed."""
+
+        async def attempt() -> None:
+            self.check(what)
+
+        await self.insist(attempt, now_s())
+
+    def note_failure(self) -> None:
+        """Probe the storage soon, unless it answers another request first."""
+        self._has_failed = True
+        self._suspect_in(SLOW_S)
 
     def _deadline_s(self, began_s: float) -> float:
         since_s = began_s if self.away_since_s is None else min(began_s, self.away_since_s)

@@ -128,7 +128,10 @@ class UnderStorages:
         is_retried   the caller tries again if the storage fails: such a failure is raised, whatever the step
 
         Raises:   the error of a step that must not fail; earlier steps are not undone.  NotLeader.
+                  StorageFailed: the storage is away, and nothing was begun.
         """
+        if plan and not (is_repeated or is_retried) and _is_change_of_client(first := plan[0]):
+            await self.health(first.mount_id).until_back(f'"{first.path}" cannot be changed')
         results: dict[str, StepResult] = {}
         refused: StepResult | None = None
         silent: dict[int, StepResult] = {}  # storages that did not answer, by mount: waits for each only once
@@ -150,6 +153,11 @@ class UnderStorages:
                 if isinstance(step, steps.ListAll) and not is_retried:
                     raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
                 raise
+            except (UfsError, Unknown):
+                self.health(step.mount_id).note_failure()
+                raise
+            if result.may_pass:
+                self.health(step.mount_id).note_failure()
             if is_retried and result.may_pass:
                 raise UfsError(str(result.error))
             if result.error is not None and isinstance(step, steps.SetAttributes):
@@ -308,6 +316,14 @@ class UnderStorages:
                 await ufs.close()
         except AlluxioError as error:
             return StepResult(error=str(error))
+
+
+def _is_change_of_client(step: UfsStep) -> bool:
+    """Return whether a step begins an operation that cannot succeed without the storage, and that a client awaits."""
+    if isinstance(step, steps.DeleteFile):
+        return step.unfinished_id is None
+    kinds = (steps.MakeDirectory, steps.ListAll, steps.DeleteDirectory, steps.DeleteKnownDirectory, steps.Rename)
+    return isinstance(step, kinds)
 
 
 def fingerprint_text(ufs: Ufs, status: UfsStatus | None, content_hash: str | None = None) -> str:

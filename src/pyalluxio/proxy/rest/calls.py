@@ -12,7 +12,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader, check_readable
-from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument
+from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, StorageUnavailable
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.payload import Payload
@@ -88,10 +88,15 @@ class FileCalls:
 
 
 async def fail(exchange: Exchange, error: AlluxioError | Refusal) -> None:
-    """Report an error. As in 2.9, those of the cluster have the status 500, and their own in the body."""
+    """Report an error. As in 2.9, those of the cluster have the status 500, and their own in the body.
+
+    An outage of the under storage is the exception: 503 makes HTTP clients try again later.
+    """
     if isinstance(error, Refusal):
         code, name = error.status, "PERMISSION_DENIED" if error.status == 403 else "INVALID_ARGUMENT"
         name = "INTERNAL" if code >= 500 else name
+    elif isinstance(error, StorageUnavailable):
+        code, name = 503, "UNAVAILABLE"
     else:
         code = 400 if isinstance(error, InvalidOptions) else 404 if isinstance(error, NoSuchCall) else 500
         name = error.status.name
