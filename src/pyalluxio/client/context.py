@@ -7,7 +7,7 @@ import contextlib
 import errno
 import logging
 import random
-from collections.abc import Callable, Collection, Coroutine
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet
@@ -19,7 +19,7 @@ from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.wire.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
-    from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
+    from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
     from pyalluxio.client.masters.master_client import MasterClient
     from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
@@ -51,6 +51,22 @@ class Part(Protocol):
     async def close(self) -> None: ...
 
 
+class Lookups(Protocol):
+    """The calls of `MasterClient` that readers need."""
+
+    async def get_status(self, path: str, options: Any) -> FileInfo: ...
+    async def exists(self, path: str, options: Any) -> bool: ...
+    async def check_access(self, path: str, options: Any) -> None: ...
+    async def file_path(self, file_id: int) -> str: ...
+    async def workers(self) -> list[WorkerInfo]: ...
+    async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]: ...
+    def list_status(
+        self, path: str, options: Any, unanswered: Callable[[str], None] | None = None
+    ) -> AsyncIterator[list[FileInfo]]: ...
+    @property
+    def list_status_partial(self) -> Callable[..., Coroutine[Any, Any, tuple[list[FileInfo], bool, int]]]: ...
+
+
 P = TypeVar("P", bound=Part)
 
 
@@ -74,6 +90,9 @@ class Context:
         only_workers:  the `host:port` of those that count; empty: all.
         """
         self.master = master
+        # `read/fallback.py` replaces these two in a client that may read the under storage itself.
+        self.lookups: Lookups = master
+        self.file_sources: Callable[[Context, FileInfo, str], Any] | None = None
         self._configuration = configuration
         self._only_workers = frozenset(only_workers)
         # By the longest prefix that has defaults; None: the rest.
@@ -158,7 +177,7 @@ class Context:
         now = self.clock()
         known_at = self._workers_known_at_s
         if fresh or not self.workers_known or known_at is None or now - known_at > self.settings.workers_refresh_s:
-            self.workers_known = self._counting(await self.master.workers())
+            self.workers_known = self._counting(await self.lookups.workers())
             self.has_seen_several_workers |= len(self.workers_known) > 1
             self._workers_known_at_s = now
         return self.workers_known

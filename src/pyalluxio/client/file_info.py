@@ -115,6 +115,11 @@ class FileInfo(NamedTuple):
     xattr: Mapping[str, bytes] = _NOTHING
 
     @property
+    def is_direct(self) -> bool:
+        """Whether the client has this status from the under storage, since no master answered; its ids are made up."""
+        return self.file_id < -1
+
+    @property
     def has_extended_acl(self) -> bool:
         """Whether there is more than the mode bits say: named users or groups, a mask, or a default list."""
         return bool(self.default_acl) or any(entry.name or entry.kind == "mask" for entry in self.acl)

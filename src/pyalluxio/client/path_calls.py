@@ -99,6 +99,7 @@ class PathCalls:
         """Take the parts; programs call `connect`."""
         self._context = context
         self._master = context.master
+        self._lookups = context.lookups
         self.configuration = configuration
         self._own_authorities: set[str] = set()
         self.quick = QuickOpen(context)
@@ -184,7 +185,7 @@ class PathCalls:
         except NotFound:
             return False
         wanted = options.exists(self._defaults_at(path), load_metadata_type=load_metadata_type)
-        return await self._master.exists(path, wanted)
+        return await self._lookups.exists(path, wanted)
 
     async def get_status(
         self, path: StrPath, *, load_metadata_type: str | None = None, sync_interval_ms: int | None = None
@@ -196,9 +197,20 @@ class PathCalls:
         )
         asked = self.quick.asks_for(path)
         async with self._naming_files_on_the_way(path):
-            status = await self._master.get_status(path, wanted)
+            status = await self._lookups.get_status(path, wanted)
         self.quick.learn(status, asked)
         return status
+
+    async def get_object_status(self, path: StrPath, *, with_tags: bool = False) -> FileInfo:
+        """Return a status whose `xattr` has the content type and user metadata that the file has in its bucket.
+
+        The master requests them once for each version. With `with_tags` it requests them again, with the tags.
+        """
+        path = self._path_to_read(path)
+        wanted = options.get_status(self._defaults_at(path))
+        wanted.withObjectAttributes, wanted.withObjectTags = True, with_tags
+        async with self._naming_files_on_the_way(path):
+            return await self._master.get_status(path, wanted)
 
     async def iterate_status(
         self,
@@ -248,7 +260,7 @@ class PathCalls:
         )
         listing = self.quick.listing(path, recursive=recursive)
         async with self._naming_files_on_the_way(path):
-            async for page in self._master.list_status(path, wanted, unanswered):
+            async for page in self._lookups.list_status(path, wanted, unanswered):
                 listing.add(page)
                 yield page
         if not exclude_mount_info:
@@ -276,7 +288,7 @@ class PathCalls:
         number of entries (`offset_count`). `prefix` limits the listing to paths that begin with it, relative to `path`.
         """
         path = self._path_to_read(path)
-        return await self._master.list_status_partial(
+        return await self._lookups.list_status_partial(
             path,
             options.list_status(self._defaults_at(path), recursive=recursive, load_metadata_type=load_metadata_type),
             offset_id=offset_id,
@@ -306,7 +318,7 @@ class PathCalls:
             bits=acl_text.bits_of(bits) + 1,  # type: ignore[arg-type]  # the wire counts from 1
             commonOptions=options.common(self._defaults_at(path)),
         )
-        await self._master.check_access(path, wanted)
+        await self._lookups.check_access(path, wanted)
 
     async def require_readable(self, status: FileInfo, user: str) -> None:
         """Raise PermissionDenied unless `user`, who is this client's user, may read a file whose status is known.
@@ -535,7 +547,8 @@ class PathCalls:
         """Poll until a file is persisted; if that takes long, log the reason."""
         now_s = asyncio.get_running_loop().time
         ends_s, asks_s, reported = now_s() + wait_s, now_s() + PERSIST_REPORT_AFTER_S, ""
-        while not (await self.get_status(path)).is_persisted:
+        wanted = options.get_status(self._defaults_at(path))
+        while not (await self._master.get_status(path, wanted)).is_persisted:  # the storage may have an older version
             await asyncio.sleep(PERSIST_POLL_S)
             if now_s() >= asks_s:
                 asks_s = now_s() + PERSIST_REPORT_AFTER_S
@@ -585,7 +598,7 @@ class PathCalls:
 
     async def mount_table(self, *, check_ufs: bool = True) -> dict[str, MountPoint]:
         """Return all mount points by path, the root's included."""
-        return await self._master.mount_table(check_ufs)
+        return await self._lookups.mount_table(check_ufs)
 
     async def reverse_resolve(self, ufs_uri: str) -> str:
         """Return the path under which an under storage's URI is mounted."""
@@ -624,7 +637,7 @@ class PathCalls:
             )
             was_listed, asked = self.quick.was_listed(path), self.quick.asks_for(path)
             async with self._naming_files_on_the_way(path):
-                status = await self._master.get_status(path, wanted)
+                status = await self._lookups.get_status(path, wanted)
             if was_listed:  # or the next open would return an older version than this one
                 self.quick.learn(status, asked)
             self.quick.opened(path, began_s)

@@ -61,11 +61,32 @@ class SilentWorkers:
         others = [worker for worker in workers if worker.address not in self._silent]
         return others if any(worker.address not in failed for worker in others) else workers
 
+    def are_all_silent(self, addresses: Sequence[WorkerAddress]) -> bool:
+        """Return whether none of these workers answered when it was last asked."""
+        self._needed_at_s = self._context.clock()
+        return all(address in self._silent for address in addresses)
+
+    async def none_answers(self, addresses: Sequence[WorkerAddress]) -> bool:
+        """Ask the workers that are not known to be silent, all at once; return whether all are."""
+        questions = [asyncio.shield(self._question(address)) for address in addresses if address not in self._silent]
+        for question in asyncio.as_completed(questions):
+            if await question:
+                return False
+        return True
+
     @contextlib.contextmanager
     def waiting(
-        self, path: str, address: WorkerAddress, timeout_s: float, can_take_over: CanTakeOver | None = None
+        self,
+        path: str,
+        address: WorkerAddress,
+        timeout_s: float,
+        can_take_over: CanTakeOver | None = None,
+        *,
+        is_replaceable: bool = False,
     ) -> Iterator[None]:
         """Watch a step that waits for one worker, up to `timeout_s`, and report it if it takes long.
+
+        is_replaceable  the caller can do without any worker
 
         Raises:   Unavailable: the worker is silent, and another one can take over.
         """
@@ -75,7 +96,7 @@ class SilentWorkers:
 
         async def give_up_if_silent() -> None:
             nonlocal is_given_up
-            await self._until_replaceable(path, address, timeout_s, can_take_over)
+            await self._until_replaceable(path, address, timeout_s, can_take_over, is_replaceable)
             is_given_up = step.cancel()
 
         def begin_watch() -> None:
@@ -106,7 +127,12 @@ class SilentWorkers:
             self._forget(address)
 
     async def _until_replaceable(
-        self, path: str, address: WorkerAddress, timeout_s: float, can_take_over: CanTakeOver | None
+        self,
+        path: str,
+        address: WorkerAddress,
+        timeout_s: float,
+        can_take_over: CanTakeOver | None,
+        is_replaceable: bool,
     ) -> None:
         """Report a worker that does not answer, and much later one that does and has not finished yet."""
         context = self._context
@@ -117,6 +143,8 @@ class SilentWorkers:
             waited_s = context.clock() - began_s
             if not answers:
                 context.report_wait(path, f"{address} does not answer", waited_s, timeout_s - waited_s)
+                if is_replaceable:
+                    return
                 if can_take_over is not None and await self._any_answers(self._substitutes(can_take_over)):
                     return
             elif waited_s >= REPORT_BUSY_AFTER_S:

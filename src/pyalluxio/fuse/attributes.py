@@ -110,8 +110,11 @@ class Attributes(Struct, gc=False):
         """Return whether the kernel may keep what it has cached, given a later status of the same path."""
         if self.kind != now.kind or self.kind == stat.S_IFDIR:
             return self.kind == now.kind
-        if (self.file_id, self.size_bytes, self.is_complete) != (now.file_id, now.size_bytes, now.is_complete):
+        if (self.size_bytes, self.is_complete) != (now.size_bytes, now.is_complete):
             return False
+        if self.file_id != now.file_id:  # a negative one is made up, see `FileInfo.is_direct`
+            is_direct = min(self.file_id, now.file_id) < 0
+            return is_direct and fingerprint.is_same_content(self.ufs_fingerprint, now.ufs_fingerprint)
         if self.ufs_fingerprint == now.ufs_fingerprint:
             return True
         before, after = fingerprint.parse(self.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)
@@ -125,4 +128,4 @@ def kind_of(status: FileInfo) -> int:
 
 def inode_number(file_id: int) -> int:
     """Return the inode number of a file. The root has id 0, which programs take for a deleted entry."""
-    return file_id + 1
+    return (file_id + 1) % (1 << 64)

@@ -111,6 +111,12 @@ def parse(text: str) -> Fingerprint | None:
     )
 
 
+def is_same_content(text: str, other_text: str) -> bool:
+    """Return whether two fingerprints prove that they mean the same version of a file."""
+    one, other = parse(text), parse(other_text)
+    return one is not None and other is not None and one.content_hash is not None and one.matches_content(other)
+
+
 def written_hash(content_hash: str) -> str:
     """Return a store's content hash as written in a fingerprint."""
     return _safe(content_hash)

@@ -235,6 +235,7 @@ class FileSystem:
 
     exists = _blocking(AsyncFileSystem.exists)
     get_status = _blocking(AsyncFileSystem.get_status)
+    get_object_status = _blocking(AsyncFileSystem.get_object_status)
     list_status = _blocking(AsyncFileSystem.list_status)  # type: ignore[arg-type]
     list_status_partial = _blocking(AsyncFileSystem.list_status_partial)
     load_metadata = _blocking(AsyncFileSystem.load_metadata)

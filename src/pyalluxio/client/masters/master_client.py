@@ -116,6 +116,7 @@ class MasterClient:
         self._retired: set[_Lease] = set()
         self._closing: set[asyncio.Task[None]] = set()
         self._is_closed = False
+        self.answer_count = 0  # of calls that have succeeded
 
     @classmethod
     def of(
@@ -181,7 +182,9 @@ class MasterClient:
                     lease = self._acquire(address)
                     try:
                         search.found()
-                        return await self._unary(lease, rpc, request, search, authenticated)
+                        reply = await self._unary(lease, rpc, request, search, authenticated)
+                        self.answer_count += 1
+                        return reply
                     finally:
                         self._release(lease)
                 except AlluxioError as error:

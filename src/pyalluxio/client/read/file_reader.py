@@ -47,7 +47,7 @@ class AsyncFileReader:
 
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         self._context = context
-        self._sources = FileSources(context, status, read_type)
+        self._sources: FileSources = (context.file_sources or FileSources)(context, status, read_type)
         self._position = 0
         self._from_end: int | None = None  # the position, if the caller counted it from the end
         self._caller_knows_length = False  # so it may compute positions with it
@@ -289,12 +289,13 @@ class AsyncFileReader:
         if self._caller_knows_length and replaced.now.length != self.version.length:
             self._outdated = replaced
         self._position = position
-        old, self._sources = self._sources, FileSources(self._context, replaced.now, self._sources.read_type)
+        new_sources = self._context.file_sources or FileSources
+        old, self._sources = self._sources, new_sources(self._context, replaced.now, self._sources.read_type)
         await self._release(old)
 
     async def _exists_elsewhere(self) -> bool:
         try:
-            await self._context.master.file_path(self.version.file_id)
+            await self._context.lookups.file_path(self.version.file_id)
         except NotFound:
             return False
         return True

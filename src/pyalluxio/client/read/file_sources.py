@@ -70,6 +70,10 @@ def has_other_content(opened: FileInfo, now: FileInfo) -> bool:
     The modification time does not count: setting a TTL changes it as well. A fingerprint counts once both are
     known, since a file that was persisted meanwhile has gained one.
     """
+    if opened.is_direct or now.is_direct:
+        return opened.length != now.length or not fingerprint.is_same_content(
+            opened.ufs_fingerprint, now.ufs_fingerprint
+        )
     if (opened.file_id, opened.length, opened.block_ids) != (now.file_id, now.length, now.block_ids):
         return True
     before, after = fingerprint.parse(opened.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)
