@@ -82,7 +82,13 @@ ADDITIONS = {
     "alluxio.grpc.file.UfsInfo": {"inode": 10001, "mounts": 10002},
     "alluxio.grpc.file.GetUfsInfoPOptions": {"publication": 10001},
     "alluxio.grpc.file.GetUfsInfoPResponse": {"publication": 10001},
-    "alluxio.proto.dataserver.CreateUfsFileOptions": {"file_id": 10001, "xattr": 10010},
+    "alluxio.proto.dataserver.CreateUfsFileOptions": {
+        "file_id": 10001,
+        "target_ufs_path": 10002,
+        "only_new": 10003,
+        "if_file_id": 10004,
+        "xattr": 10010,
+    },
     "alluxio.grpc.file.GetStatusPOptions": {"withObjectAttributes": 10010, "withObjectTags": 10011},
     "alluxio.grpc.file.GetPinnedFileIdsPRequest": {
         "listId": 10001,

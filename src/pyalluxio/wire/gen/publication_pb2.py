@@ -15,17 +15,17 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/publication.proto\x12\x15pyalluxio.publication\"\x98\x01\n\x04Step\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.pyalluxio.publication.Kind\x12\x0f\n\x07ufsPath\x18\x02 \x01(\t\x12\x0e\n\x06\x66ileId\x18\x03 \x01(\x03\x12\x0e\n\x06number\x18\x04 \x01(\x03\x12\x0e\n\x06length\x18\x05 \x01(\x03\x12\x13\n\x0b\x63ontentHash\x18\x06 \x01(\t\x12\x0f\n\x07isTaken\x18\x07 \x01(\x08\"C\n\x05Reply\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x19\n\x11unfinishedUfsPath\x18\x02 \x01(\t\x12\x0f\n\x07onlyNew\x18\x03 \x01(\x08*#\n\x04Kind\x12\x07\n\x03\x41SK\x10\x01\x12\t\n\x05\x42\x45GIN\x10\x02\x12\x07\n\x03\x45ND\x10\x03')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$pyalluxio/wire/gen/publication.proto\x12\x15pyalluxio.publication\"\xe5\x01\n\x04Step\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.pyalluxio.publication.Kind\x12\x0f\n\x07ufsPath\x18\x02 \x01(\t\x12\x0e\n\x06\x66ileId\x18\x03 \x01(\x03\x12\x0e\n\x06number\x18\x04 \x01(\x03\x12\x0e\n\x06length\x18\x05 \x01(\x03\x12\x13\n\x0b\x63ontentHash\x18\x06 \x01(\t\x12\x0f\n\x07isTaken\x18\x07 \x01(\x08\x12\x15\n\rtargetUfsPath\x18\n \x01(\t\x12\x0f\n\x07onlyNew\x18\x0b \x01(\x08\x12\x10\n\x08ifFileId\x18\x0c \x01(\x03\x12\x11\n\tisRenewal\x18\r \x01(\x08\"z\n\x05Reply\x12\x0e\n\x06\x66ileId\x18\x01 \x01(\x03\x12\x19\n\x11unfinishedUfsPath\x18\x02 \x01(\t\x12\x0f\n\x07onlyNew\x18\x03 \x01(\x08\x12\x0e\n\x06ifHash\x18\x04 \x01(\t\x12\x0f\n\x07isFence\x18\n \x01(\x08\x12\x14\n\x0cknowsTargets\x18\x0b \x01(\x08*#\n\x04Kind\x12\x07\n\x03\x41SK\x10\x01\x12\t\n\x05\x42\x45GIN\x10\x02\x12\x07\n\x03\x45ND\x10\x03')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.publication_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_KIND']._serialized_start=287
-  _globals['_KIND']._serialized_end=322
+  _globals['_KIND']._serialized_start=419
+  _globals['_KIND']._serialized_end=454
   _globals['_STEP']._serialized_start=64
-  _globals['_STEP']._serialized_end=216
-  _globals['_REPLY']._serialized_start=218
-  _globals['_REPLY']._serialized_end=285
+  _globals['_STEP']._serialized_end=293
+  _globals['_REPLY']._serialized_start=295
+  _globals['_REPLY']._serialized_end=417
 # @@protoc_insertion_point(module_scope)

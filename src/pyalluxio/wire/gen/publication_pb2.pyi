@@ -15,7 +15,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,10 @@ class Step(_message.Message):
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     ISTAKEN_FIELD_NUMBER: _ClassVar[int]
+    TARGETUFSPATH_FIELD_NUMBER: _ClassVar[int]
+    ONLYNEW_FIELD_NUMBER: _ClassVar[int]
+    IFFILEID_FIELD_NUMBER: _ClassVar[int]
+    ISRENEWAL_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
     fileId: int
@@ -30,14 +34,24 @@ class Step(_message.Message):
     length: int
     contentHash: str
     isTaken: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ...) -> None: ...
+    targetUfsPath: str
+    onlyNew: bool
+    ifFileId: int
+    isRenewal: bool
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew")
+    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     UNFINISHEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
     ONLYNEW_FIELD_NUMBER: _ClassVar[int]
+    IFHASH_FIELD_NUMBER: _ClassVar[int]
+    ISFENCE_FIELD_NUMBER: _ClassVar[int]
+    KNOWSTARGETS_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     unfinishedUfsPath: str
     onlyNew: bool
-    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ...) -> None: ...
+    ifHash: str
+    isFence: bool
+    knowsTargets: bool
+    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifHash: _Optional[str] = ..., isFence: _Optional[bool] = ..., knowsTargets: _Optional[bool] = ...) -> None: ...
