@@ -233,10 +233,11 @@ def after_failure(status: Status, *, was_last_resort: bool, has_other_replica: b
 
     A block that ends early (OUT_OF_RANGE) is a damaged replica, or a file that has changed in the under storage.
     Another replica helps in both cases, but neither waiting nor reading the storage through another worker does.
+    The same holds for bytes that fail their checksums (DATA_LOSS): the worker has already tried to mend them.
 
     was_last_resort    no source could be chosen, or only one that had failed before
     has_other_replica  another place stores the block, and has not failed
     """
-    if status in _FINAL or (status is Status.OUT_OF_RANGE and not has_other_replica):
+    if status in _FINAL or (status in (Status.OUT_OF_RANGE, Status.DATA_LOSS) and not has_other_replica):
         return NextStep.GIVE_UP
     return NextStep.PAUSE if was_last_resort else NextStep.NEXT_SOURCE

@@ -32,6 +32,9 @@ CACHE_SUCCEEDED_BLOCKS = "CacheSucceededBlocks"
 CACHE_FAILED_BLOCKS = "CacheFailedBlocks"
 CACHE_REJECTED_BLOCKS = "CacheRejectedBlocks"
 CACHE_BLOCKS_SIZE = "CacheBlocksSize"
+PIECES_DAMAGED = "PiecesDamaged"
+PIECES_MENDED = "PiecesMended"
+BYTES_SCRUBBED = "BytesScrubbed"
 FILES_PERSISTED = "FilesPersisted"
 REGISTRATIONS = "MasterRegistrationSuccessCount"
 
@@ -62,6 +65,9 @@ ALWAYS_REPORTED = (
     CACHE_FAILED_BLOCKS,
     CACHE_REJECTED_BLOCKS,
     CACHE_BLOCKS_SIZE,
+    PIECES_DAMAGED,
+    PIECES_MENDED,
+    BYTES_SCRUBBED,
     FILES_PERSISTED,
     REGISTRATIONS,
 )

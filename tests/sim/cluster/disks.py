@@ -98,7 +98,10 @@ class Disks:
     def system_calls(self) -> dict[str, Callable[..., Any]]:
         """Return the replacements for functions of `os`."""
         return {
-            **{name: partial(self._on_descriptor, getattr(os, name)) for name in ("pread", "fstat", "fchmod")},
+            **{
+                name: partial(self._on_descriptor, getattr(os, name))
+                for name in ("pread", "fstat", "fchmod", "getxattr")
+            },
             **{name: partial(self._change_name, getattr(os, name)) for name in ("unlink", "rename", "link")},
             "open": self._open,
             "close": self._close,

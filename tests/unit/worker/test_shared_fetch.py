@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotFound, OutOfRange
+from pyalluxio.wire import checksums
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.ufs import shared_fetch
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
@@ -56,6 +57,8 @@ async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     monkeypatch.setattr(UfsBlocks, "open", open_range)
     monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
     monkeypatch.setattr(shared_fetch, "RANGE_BYTES", 100)
+    monkeypatch.setattr(checksums, "SPAN_BYTES", 50)
+    monkeypatch.setattr(checksums, "PIECE_BYTES", 10)
     monkeypatch.setattr(shared_fetch, "PIECE_BYTES_MAX", 30)
     monkeypatch.setattr(shared_fetch, "BORROWED_MAX", 3)
     async with running_worker(tmp_path) as worker:

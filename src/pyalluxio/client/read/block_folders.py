@@ -12,7 +12,6 @@ way, and further blocks are opened by asking.
 from __future__ import annotations
 
 import asyncio
-import os
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.read.block_reader import LocalBlockReader
@@ -72,19 +71,18 @@ class BlockFolders:
                 del folders[folder]
                 continue
             try:
-                descriptor = os.open(f"{folder}/{block.block_id}", os.O_RDONLY | os.O_CLOEXEC)
+                return self._reader(f"{folder}/{block.block_id}", block, unreported)
             except OSError:
                 continue  # in another folder, or evicted
-            return self._reader(descriptor, block, unreported)
         return None
 
-    def _reader(self, descriptor: int, block: BlockInfo, unreported: set[int]) -> LocalBlockReader | None:
+    def _reader(self, path: str, block: BlockInfo, unreported: set[int]) -> LocalBlockReader | None:
         def closed(read_bytes: int) -> None:
             self._open_bytes -= block.length
             self._count(read_bytes)
 
+        reader = LocalBlockReader(None, path, block.block_id, closed)
         self._open_bytes += block.length
-        reader = LocalBlockReader(None, descriptor, block.block_id, closed)
         if reader.length_bytes < block.length:  # a power failure may have cut it: the worker looks after that
             reader.close_now()
             return None

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import logging
 import os
 import threading
 from collections.abc import Callable
@@ -26,9 +27,12 @@ from pyalluxio.errors import (
 )
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
+from pyalluxio.wire.checksums import Checksums, Mismatch, stored_checksums
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
+
+log = logging.getLogger(__name__)
 
 # A worker stops at 4 MB not acknowledged; saying so every 2 MB keeps it going at half the messages.
 ACKNOWLEDGE_BYTES = 2 << 20
@@ -189,17 +193,29 @@ class RemoteBlockReader:
 
 
 class LocalBlockReader:
-    """A block in a worker's file on this host."""
+    """A block in a worker's file on this host.
 
-    def __init__(self, stream: Stream | None, descriptor: int, block_id: int, count: Callable[[int], None]) -> None:
-        """Take over a file.
+    A read of bytes that fail their checksums returns none. The caller then reads them from the worker, which finds the
+    same damage, counts it and mends it.
+    """
+
+    def __init__(self, stream: Stream | None, path: str, block_id: int, count: Callable[[int], None]) -> None:
+        """Open a block's file. Raises OSError.
 
         stream  keeps the worker from evicting the block until `close`; None: see `block_folders`
         count   is called at the end with the number of bytes read
         """
         self._stream = stream
-        self._descriptor = descriptor
-        self.length_bytes = os.fstat(descriptor).st_size
+        self._path = path
+        self._descriptor = descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            self.length_bytes = os.fstat(descriptor).st_size
+            self._checksums: Checksums | None = stored_checksums(descriptor, path)
+            if self._checksums is None:
+                os.stat(path)  # noqa: PTH116 - they may be missing because the block was evicted just now
+        except OSError:
+            os.close(descriptor)
+            raise
         self.block_id = block_id
         self._count = count
         self._read_bytes = 0
@@ -230,7 +246,7 @@ class LocalBlockReader:
                 reply = await stream.read()
             if reply is None:
                 raise BlockDoesNotExist(f"The worker ended OpenLocalBlock of block {block_id} without a path.")
-            descriptor = os.open(reply.path, os.O_RDONLY | os.O_CLOEXEC)
+            reader = cls(stream, reply.path, block_id, count)
             if reply.mayOpenOthers:
                 learn(reply.path)
         except AlluxioError:
@@ -242,7 +258,7 @@ class LocalBlockReader:
         except BaseException:
             stream.cancel()
             raise
-        return cls(stream, descriptor, block_id, count)
+        return reader
 
     def pread_now(self, buffer: memoryview, offset: int) -> int:
         """Read into `buffer` from byte `offset` of the block; blocks for as long as the device does; 0 once closed.
@@ -255,10 +271,15 @@ class LocalBlockReader:
     def _read_into(self, buffer: memoryview, offset: int) -> int:
         read_bytes = 0
         try:
-            read_bytes = os.preadv(self._descriptor, [buffer], offset)
-            return read_bytes
+            if self._checksums is None:
+                read_bytes = os.preadv(self._descriptor, [buffer], offset)
+            else:
+                read_bytes = self._checksums.pread_into(self._descriptor, buffer, offset)
+        except Mismatch as mismatch:
+            self._log(mismatch)
         finally:
             self._leave(read_bytes)
+        return read_bytes
 
     def read_now(self, offset: int, count: int) -> bytes:
         """Return up to `count` bytes from byte `offset` of the block, otherwise like `pread_now`.
@@ -270,10 +291,15 @@ class LocalBlockReader:
     def _read(self, offset: int, count: int) -> bytes:
         data = b""
         try:
-            data = os.pread(self._descriptor, count, offset)
-            return data
+            data = (os.pread if self._checksums is None else self._checksums.pread)(self._descriptor, count, offset)
+        except Mismatch as mismatch:
+            self._log(mismatch)
         finally:
             self._leave(len(data))
+        return data
+
+    def _log(self, mismatch: Mismatch) -> None:
+        log.info("Bytes %d to %d of %s are damaged; asking its worker", mismatch.begin, mismatch.end, self._path)
 
     def _enter(self) -> bool:
         with self._lock:

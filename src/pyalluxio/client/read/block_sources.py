@@ -136,7 +136,7 @@ class WorkerSource(BlockSource):
 
 
 class UnusableFile(Exception):
-    """A block's file is missing, forbidden, too short or unreadable. Its worker may still be able to send the block."""
+    """A block's file is missing, forbidden, too short, damaged or unreadable. Its worker may still send the block."""
 
 
 class LocalFileSource(BlockSource):

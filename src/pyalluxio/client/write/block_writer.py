@@ -3,6 +3,8 @@
 A stream begins with a command that says what is written. Once the worker has confirmed it, chunks follow without
 acknowledgement. A half-close commits, and a cancel drops everything. For a local block, the worker makes an empty file
 and says where it is; the client writes it, and asks for more space before it needs it.
+
+Either way the checksums are computed here, from the caller's bytes, so they also cover the way to the worker.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from typing import Any, NamedTuple, Protocol
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
+from pyalluxio.wire.checksums import Checksums, crc32c
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
@@ -74,6 +77,8 @@ class RemoteWriter:
         self.content_hash: str | None = None
         self._source_id: int | None = None  # the block that the worker has open
         self._confirmed = 0
+        self._crc = 0  # of all chunks
+        self._is_compared = False  # official and older workers ignore it
 
     @classmethod
     async def open(cls, channel: Channel, command: Any, limits: WriteLimits) -> RemoteWriter:
@@ -85,7 +90,7 @@ class RemoteWriter:
         writer = cls(stream, command, limits)
         try:
             async with writer._sending():
-                await stream.write(block_worker_pb2.WriteRequest(command=command))
+                await stream.write(writer._repeated_command())
             await writer.confirm(limits.data_timeout_s)
         except BaseException:
             stream.cancel()
@@ -98,6 +103,8 @@ class RemoteWriter:
         async with self._sending():
             for start in range(0, len(data), size):
                 part = data[start : start + size]
+                if self._is_compared:
+                    self._crc = crc32c(part, self._crc)
                 await self._stream.write(frames.write_request(part))
                 self.position += len(part)
 
@@ -113,7 +120,9 @@ class RemoteWriter:
             id=self._command.id,
             offset=self.position,
             flush=waits,
-            fromBlock=block_worker_pb2.Block(block_id=block_id, offset_in_file=offset, length=len(data)),
+            fromBlock=block_worker_pb2.Block(
+                block_id=block_id, offset_in_file=offset, length=len(data), crc32c=crc32c(data)
+            ),
         )
         async with self._sending():
             await self._stream.write(block_worker_pb2.WriteRequest(command=command))
@@ -142,7 +151,14 @@ class RemoteWriter:
         reply = await self._stream.read()
         if reply is None:
             raise Unavailable(f"The worker ended the stream at byte {self.position}, before it was closed.")
+        self._is_compared = reply.comparesChecksums
         return int(reply.offset)
+
+    def _repeated_command(self, **changes: Any) -> Any:
+        """Return a request with the stream's command, and the checksum of the chunks so far."""
+        request = block_worker_pb2.WriteRequest(command=self._command)
+        request.command.MergeFrom(block_worker_pb2.WriteRequestCommand(crc32c=self._crc, **changes))
+        return request
 
     async def flush(self) -> None:
         """Wait until the worker has written everything sent so far."""
@@ -151,12 +167,9 @@ class RemoteWriter:
 
     async def confirm(self, timeout_s: float) -> None:
         """Flush, and wait for the worker's answer also if nothing was sent."""
-        command = block_worker_pb2.WriteRequestCommand()
-        command.CopyFrom(self._command)
-        command.offset, command.flush = self.position, True
         try:
             async with asyncio.timeout(timeout_s):
-                await self._stream.write(block_worker_pb2.WriteRequest(command=command))
+                await self._stream.write(self._repeated_command(offset=self.position, flush=True))
                 while await self._written_to() != self.position:
                     pass
         except AlluxioError as error:
@@ -169,6 +182,8 @@ class RemoteWriter:
         """Commit; when this returns, the worker has reported the block or file to the master."""
         try:
             async with asyncio.timeout(self._limits.close_timeout_s):
+                if self._is_compared:
+                    await self._stream.write(self._repeated_command(offset=self.position))
                 await self._stream.done_writing()
                 while True:
                     reply = await self._stream.read()
@@ -206,6 +221,7 @@ async def put_block(
     Raises:   Unimplemented: the worker is an official or an older one.
     """
     request = small_block_pb2.PutBlockRequest(id=block_id, tier=tier, mediumType=medium, data=data, isLocal=bool(count))
+    request.crc32c = crc32c(data)
     if is_written_through:
         request.isWrittenThrough = True
     try:
@@ -221,7 +237,7 @@ async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLim
 
     Raises:   Unimplemented: the worker is an official or an older one.
     """
-    request = small_block_pb2.PutFileRequest(command=command, data=data)
+    request = small_block_pb2.PutFileRequest(command=command, data=data, crc32c=crc32c(data))
     try:
         reply = await channel.unary(method(SMALL_BLOCKS, "PutFile"), request, limits.close_timeout_s)
     except AlluxioError as error:
@@ -278,6 +294,7 @@ class LocalBlockWriter:
         self.position = 0
         self.is_source = False  # for `RemoteWriter.copy`
         self.is_refused = False  # the worker has no more space and has dropped the block; see `pass_to`
+        self._checksums: Checksums | None = None  # official and older workers take none
 
     @classmethod
     async def open(
@@ -326,6 +343,7 @@ class LocalBlockWriter:
             raise
         writer = cls(stream, request, descriptor, limits, count)
         writer.is_source = reply.isSource
+        writer._checksums = Checksums() if reply.takesChecksums else None
         return writer
 
     async def write(self, data: memoryview) -> None:
@@ -352,8 +370,9 @@ class LocalBlockWriter:
         """Send the bytes written so far to a stream; the open file still has them after the worker has deleted it."""
         while writer.position < self.position:
             count = min(RESERVE_MORE_BYTES_MAX, self.position - writer.position)
+            pread = os.pread if self._checksums is None else self._checksums.pread
             try:
-                data = await asyncio.to_thread(os.pread, self._descriptor, count, writer.position)
+                data = await asyncio.to_thread(pread, self._descriptor, count, writer.position)
             except OSError as error:
                 raise Unavailable(f"Cannot read block {self._request.block_id} again: {error.strerror}.") from error
             if not data:
@@ -378,6 +397,8 @@ class LocalBlockWriter:
             raise kind(
                 f"Cannot write block {self._request.block_id} into the worker's file: {error.strerror}."
             ) from error
+        if self._checksums is not None:
+            self._checksums.append(data)
 
     async def _reserve(self, more_bytes: int, refused_bytes: int = 0) -> None:
         request = block_worker_pb2.CreateLocalBlockRequest()
@@ -406,6 +427,10 @@ class LocalBlockWriter:
         self._close_file()
         try:
             async with asyncio.timeout(self._limits.close_timeout_s):
+                if self._checksums is not None:
+                    last = block_worker_pb2.CreateLocalBlockRequest(block_id=self._request.block_id)
+                    last.checksums = self._checksums.record()
+                    await self._stream.write(last)
                 await self._stream.done_writing()
                 while await self._stream.read() is not None:
                     pass

@@ -70,6 +70,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import copy_service
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.copy_service import CopyService
+from pyalluxio.worker.rpc.mending import Mender
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
@@ -345,6 +346,14 @@ def _service(
     address: Any,
 ) -> tuple[BlockWorkerService, CacheRequests]:
     ufs_blocks = UfsBlocks(mounts, KnownFiles(link))
+    blocks.mend = Mender(
+        blocks,
+        ufs_blocks,
+        link.file_info,
+        metrics,
+        channel_options(conf, streaming=True),
+        lambda place: place.workerId == reporting.worker_id,
+    ).mend
     cache_requests = CacheRequests(
         blocks,
         mounts,

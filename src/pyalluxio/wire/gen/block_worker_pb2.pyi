@@ -42,7 +42,7 @@ class Chunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short")
+    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short", "isForMending", "wantsChecksum")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
@@ -51,6 +51,8 @@ class ReadRequest(_message.Message):
     OPEN_UFS_BLOCK_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     OFFSET_RECEIVED_FIELD_NUMBER: _ClassVar[int]
     POSITION_SHORT_FIELD_NUMBER: _ClassVar[int]
+    ISFORMENDING_FIELD_NUMBER: _ClassVar[int]
+    WANTSCHECKSUM_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     offset: int
     length: int
@@ -59,16 +61,20 @@ class ReadRequest(_message.Message):
     open_ufs_block_options: _dataserver_protocol_pb2.OpenUfsBlockOptions
     offset_received: int
     position_short: bool
-    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ...) -> None: ...
+    isForMending: bool
+    wantsChecksum: bool
+    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ..., isForMending: _Optional[bool] = ..., wantsChecksum: _Optional[bool] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
-    __slots__ = ("chunk",)
+    __slots__ = ("chunk", "crc32c")
     CHUNK_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
     chunk: Chunk
-    def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ...) -> None: ...
+    crc32c: int
+    def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
-    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes")
+    __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c")
     TYPE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -81,6 +87,7 @@ class WriteRequestCommand(_message.Message):
     SPACE_TO_RESERVE_FIELD_NUMBER: _ClassVar[int]
     FROMBLOCK_FIELD_NUMBER: _ClassVar[int]
     FILEBYTES_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
     type: RequestType
     id: int
     offset: int
@@ -93,7 +100,8 @@ class WriteRequestCommand(_message.Message):
     space_to_reserve: int
     fromBlock: Block
     fileBytes: int
-    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ...) -> None: ...
+    crc32c: int
+    def __init__(self, type: _Optional[_Union[RequestType, str]] = ..., id: _Optional[int] = ..., offset: _Optional[int] = ..., tier: _Optional[int] = ..., flush: _Optional[bool] = ..., create_ufs_file_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsFileOptions, _Mapping]] = ..., create_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.CreateUfsBlockOptions, _Mapping]] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., space_to_reserve: _Optional[int] = ..., fromBlock: _Optional[_Union[Block, _Mapping]] = ..., fileBytes: _Optional[int] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
     __slots__ = ("command", "chunk")
@@ -104,12 +112,14 @@ class WriteRequest(_message.Message):
     def __init__(self, command: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
-    __slots__ = ("offset", "contentHash")
+    __slots__ = ("offset", "contentHash", "comparesChecksums")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
+    COMPARESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     offset: int
     contentHash: str
-    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ...) -> None: ...
+    comparesChecksums: bool
+    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ..., comparesChecksums: _Optional[bool] = ...) -> None: ...
 
 class AsyncCacheRequest(_message.Message):
     __slots__ = ("block_id", "source_host", "source_port", "open_ufs_block_options", "length")
@@ -141,12 +151,14 @@ class CacheRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., source_host: _Optional[str] = ..., source_port: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., length: _Optional[int] = ..., **kwargs) -> None: ...
 
 class LoadRequest(_message.Message):
-    __slots__ = ("blocks", "options")
+    __slots__ = ("blocks", "options", "blockIdsToVerify")
     BLOCKS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKIDSTOVERIFY_FIELD_NUMBER: _ClassVar[int]
     blocks: _containers.RepeatedCompositeFieldContainer[Block]
     options: UfsReadOptions
-    def __init__(self, blocks: _Optional[_Iterable[_Union[Block, _Mapping]]] = ..., options: _Optional[_Union[UfsReadOptions, _Mapping]] = ...) -> None: ...
+    blockIdsToVerify: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, blocks: _Optional[_Iterable[_Union[Block, _Mapping]]] = ..., options: _Optional[_Union[UfsReadOptions, _Mapping]] = ..., blockIdsToVerify: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class UfsReadOptions(_message.Message):
     __slots__ = ("tag", "position_short", "bandwidth", "user")
@@ -161,26 +173,32 @@ class UfsReadOptions(_message.Message):
     def __init__(self, tag: _Optional[str] = ..., position_short: _Optional[bool] = ..., bandwidth: _Optional[int] = ..., user: _Optional[str] = ...) -> None: ...
 
 class Block(_message.Message):
-    __slots__ = ("block_id", "length", "ufs_path", "offset_in_file", "mountId")
+    __slots__ = ("block_id", "length", "ufs_path", "offset_in_file", "mountId", "crc32c")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     UFS_PATH_FIELD_NUMBER: _ClassVar[int]
     OFFSET_IN_FILE_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     length: int
     ufs_path: str
     offset_in_file: int
     mountId: int
-    def __init__(self, block_id: _Optional[int] = ..., length: _Optional[int] = ..., ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., mountId: _Optional[int] = ...) -> None: ...
+    crc32c: int
+    def __init__(self, block_id: _Optional[int] = ..., length: _Optional[int] = ..., ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., mountId: _Optional[int] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class LoadResponse(_message.Message):
-    __slots__ = ("status", "block_status")
+    __slots__ = ("status", "block_status", "verifiedBytes", "mendedBlocks")
     STATUS_FIELD_NUMBER: _ClassVar[int]
     BLOCK_STATUS_FIELD_NUMBER: _ClassVar[int]
+    VERIFIEDBYTES_FIELD_NUMBER: _ClassVar[int]
+    MENDEDBLOCKS_FIELD_NUMBER: _ClassVar[int]
     status: TaskStatus
     block_status: _containers.RepeatedCompositeFieldContainer[BlockStatus]
-    def __init__(self, status: _Optional[_Union[TaskStatus, str]] = ..., block_status: _Optional[_Iterable[_Union[BlockStatus, _Mapping]]] = ...) -> None: ...
+    verifiedBytes: int
+    mendedBlocks: int
+    def __init__(self, status: _Optional[_Union[TaskStatus, str]] = ..., block_status: _Optional[_Iterable[_Union[BlockStatus, _Mapping]]] = ..., verifiedBytes: _Optional[int] = ..., mendedBlocks: _Optional[int] = ...) -> None: ...
 
 class FreeWorkerRequest(_message.Message):
     __slots__ = ()
@@ -235,7 +253,7 @@ class OpenLocalBlockResponse(_message.Message):
     def __init__(self, path: _Optional[str] = ..., mayOpenOthers: _Optional[bool] = ...) -> None: ...
 
 class CreateLocalBlockRequest(_message.Message):
-    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes")
+    __slots__ = ("block_id", "tier", "space_to_reserve", "only_reserve_space", "cleanup_on_failure", "medium_type", "pin_on_create", "plannedBytes", "fileBytes", "refusedBytes", "checksums")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     TIER_FIELD_NUMBER: _ClassVar[int]
     SPACE_TO_RESERVE_FIELD_NUMBER: _ClassVar[int]
@@ -246,6 +264,7 @@ class CreateLocalBlockRequest(_message.Message):
     PLANNEDBYTES_FIELD_NUMBER: _ClassVar[int]
     FILEBYTES_FIELD_NUMBER: _ClassVar[int]
     REFUSEDBYTES_FIELD_NUMBER: _ClassVar[int]
+    CHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     tier: int
     space_to_reserve: int
@@ -256,15 +275,18 @@ class CreateLocalBlockRequest(_message.Message):
     plannedBytes: int
     fileBytes: int
     refusedBytes: int
-    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ...) -> None: ...
+    checksums: bytes
+    def __init__(self, block_id: _Optional[int] = ..., tier: _Optional[int] = ..., space_to_reserve: _Optional[int] = ..., only_reserve_space: _Optional[bool] = ..., cleanup_on_failure: _Optional[bool] = ..., medium_type: _Optional[str] = ..., pin_on_create: _Optional[bool] = ..., plannedBytes: _Optional[int] = ..., fileBytes: _Optional[int] = ..., refusedBytes: _Optional[int] = ..., checksums: _Optional[bytes] = ...) -> None: ...
 
 class CreateLocalBlockResponse(_message.Message):
-    __slots__ = ("path", "isSource")
+    __slots__ = ("path", "isSource", "takesChecksums")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ISSOURCE_FIELD_NUMBER: _ClassVar[int]
+    TAKESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     path: str
     isSource: bool
-    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ...) -> None: ...
+    takesChecksums: bool
+    def __init__(self, path: _Optional[str] = ..., isSource: _Optional[bool] = ..., takesChecksums: _Optional[bool] = ...) -> None: ...
 
 class RemoveBlockRequest(_message.Message):
     __slots__ = ("block_id",)

@@ -7,29 +7,33 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PutBlockRequest(_message.Message):
-    __slots__ = ("id", "tier", "mediumType", "data", "isLocal", "isWrittenThrough")
+    __slots__ = ("id", "tier", "mediumType", "data", "isLocal", "isWrittenThrough", "crc32c")
     ID_FIELD_NUMBER: _ClassVar[int]
     TIER_FIELD_NUMBER: _ClassVar[int]
     MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ISLOCAL_FIELD_NUMBER: _ClassVar[int]
     ISWRITTENTHROUGH_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
     id: int
     tier: int
     mediumType: str
     data: bytes
     isLocal: bool
     isWrittenThrough: bool
-    def __init__(self, id: _Optional[int] = ..., tier: _Optional[int] = ..., mediumType: _Optional[str] = ..., data: _Optional[bytes] = ..., isLocal: _Optional[bool] = ..., isWrittenThrough: _Optional[bool] = ...) -> None: ...
+    crc32c: int
+    def __init__(self, id: _Optional[int] = ..., tier: _Optional[int] = ..., mediumType: _Optional[str] = ..., data: _Optional[bytes] = ..., isLocal: _Optional[bool] = ..., isWrittenThrough: _Optional[bool] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class PutBlockResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class PutFileRequest(_message.Message):
-    __slots__ = ("command", "data")
+    __slots__ = ("command", "data", "crc32c")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
     command: _block_worker_pb2.WriteRequestCommand
     data: bytes
-    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
+    crc32c: int
+    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., data: _Optional[bytes] = ..., crc32c: _Optional[int] = ...) -> None: ...

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import io
 import os
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from typing import TypeVar
 
-from pyalluxio.errors import AlluxioError, DiskFull, InvariantViolated, OutOfRange, Unavailable
+from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, Unavailable
+from pyalluxio.wire.checksums import Checksums, Mismatch
 from pyalluxio.wire.frames import read_response, read_response_header
 from pyalluxio.worker.disk.disk import Disk
 
@@ -16,30 +19,40 @@ from pyalluxio.worker.disk.disk import Disk
 CACHED_BYTES_MAX = 64 << 10
 # Another program may take the space that an eviction has freed.
 FULL_DISK_ATTEMPTS_MAX = 4
+_SUMMED_AT_ONCE_BYTES = 512 << 10
 
 _T = TypeVar("_T")
 
+# Returns when the pieces from a start to an end match their checksums again, or raises the error for the reader.
+Mend = Callable[[int, int], Awaitable[None]]
+
 
 class ReadFile:
-    """A block's file that is open for reading; it owns the descriptor."""
+    """A block's file that is open for reading; it owns the descriptor. It returns no byte that fails its checksum."""
 
-    def __init__(self, disk: Disk, descriptor: int, path: str) -> None:
+    def __init__(
+        self, disk: Disk, descriptor: int, path: str, checksums: Checksums | None = None, mend: Mend | None = None
+    ) -> None:
+        """checksums  None for a block that an older worker has stored, until it is adopted"""
         self.disk = disk
         self.descriptor = descriptor
         self.path = path
+        self.checksums = checksums
+        self.mend = mend
         self._response = io.BytesIO()
         self._data_bytes = 0  # in `_response`
 
     async def read(self, offset: int, length: int) -> bytes:
-        """Return exactly `length` bytes from `offset`. Raises Unavailable if the disk cannot read them."""
+        """Return exactly `length` bytes from `offset`.
+
+        Raises:   Unavailable: the disk cannot read them.  DataLoss: they are damaged, and cannot be mended.
+        """
         if length <= CACHED_BYTES_MAX and not self.disk.is_in_memory:
-            cached = _cached(self.descriptor, length, offset)
-            if cached is not None:
-                return cached
-        try:
-            data = await self.disk.transfer(os.pread, self.descriptor, length, offset)
-        except OSError as error:
-            raise failed(error, self.path) from error
+            buffer = bytearray(length)
+            if self._fill_from_cache(memoryview(buffer), offset):
+                return bytes(buffer)
+        pread = os.pread if self.checksums is None else self.checksums.pread
+        data = await self._transfer(pread, self.descriptor, length, offset)
         self._require_all(offset, length, len(data))
         return data
 
@@ -55,12 +68,10 @@ class ReadFile:
             header = read_response_header(length)
             self._response, self._data_bytes = io.BytesIO(bytes(len(header) + length)), length
             self._response.write(header)
-        if self.disk.is_in_memory or not self._fill_from_cache(offset, length):
-            try:
-                count = await self.disk.transfer(self._fill, offset, length)
-            except OSError as error:
-                raise failed(error, self.path) from error
-            self._require_all(offset, length, count)
+        view = self._response.getbuffer()[-length:]
+        if self.disk.is_in_memory or not self._fill_from_cache(view, offset):
+            self._require_all(offset, length, await self._transfer(self._fill, view, offset))
+        view.release()  # or `getvalue` would copy
         return self._response.getvalue()
 
     def close(self) -> None:
@@ -70,19 +81,53 @@ class ReadFile:
             os.close(self.descriptor)
         self.descriptor = -1
 
-    def _fill(self, offset: int, length: int, flags: int = 0) -> int:
-        return os.preadv(self.descriptor, [self._response.getbuffer()[-length:]], offset, flags)
+    async def _transfer(self, read: Callable[..., _T], *arguments: object) -> _T:
+        """Return the result of a read; have each damaged range mended once, and repeat the read."""
+        mended_to = 0
+        while True:
+            try:
+                return await self.disk.transfer(read, *arguments)
+            except Mismatch as mismatch:
+                begin, end = mismatch.begin, mismatch.end
+            except AlluxioError:
+                raise
+            except OSError as error:
+                raise failed(error, self.path) from error
+            if self.mend is None or end <= mended_to:
+                raise DataLoss(f"Bytes {begin} to {end} of {self.path} do not match their checksums. Check its disk.")
+            await self.mend(begin, end)
+            mended_to = end
 
-    def _fill_from_cache(self, offset: int, length: int) -> bool:
+    def _fill(self, view: memoryview, offset: int, flags: int = 0) -> int:
+        if self.checksums is None:
+            return os.preadv(self.descriptor, [view], offset, flags)
+        return self.checksums.pread_into(self.descriptor, view, offset, flags)
+
+    def _fill_from_cache(self, view: memoryview, offset: int) -> bool:
         """Return whether the kernel had all bytes in memory, which saves the way to a thread and back."""
         try:
-            return self.disk.is_usable and self._fill(offset, length, os.RWF_NOWAIT) == length
-        except OSError:
+            return self.disk.is_usable and self._fill(view, offset, os.RWF_NOWAIT) == len(view)
+        except (OSError, Mismatch):
             return False
 
     def _require_all(self, offset: int, length: int, count: int) -> None:
         if count != length:
-            raise OutOfRange(f"{self.path} ended at {offset + count}; {offset + length} bytes were expected.")
+            size = offset + count if self.checksums is None else f"or after {offset + count}"
+            raise OutOfRange(f"{self.path} ended at {size}; {offset + length} bytes were expected.")
+
+
+async def checksums_of(disk: Disk, path: str) -> Checksums:
+    """Compute the checksums of a file that another program has written. Raises Unavailable: it cannot be read."""
+    checksums = Checksums()
+    try:
+        descriptor = await disk.transfer(os.open, path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW, unclaimed=os.close)
+        with closing(ReadFile(disk, descriptor, path)):
+            while data := await disk.transfer(os.pread, descriptor, _SUMMED_AT_ONCE_BYTES, checksums.length_bytes):
+                checksums.append(data)
+                await asyncio.sleep(0)  # reading from memory does not let other calls run
+    except OSError as error:
+        raise failed(error, path) from error
+    return checksums
 
 
 def write_all(descriptor: int, data: bytes | memoryview, offset: int) -> None:
@@ -127,12 +172,3 @@ def failed(error: OSError, path: str) -> AlluxioError:
     if error.errno == errno.EMFILE:
         return Unavailable(f"Block file {path}: this worker has too many open files; raise `ulimit -n`.")
     return Unavailable(f"Block file {path}: {error.strerror or error}.")
-
-
-def _cached(descriptor: int, length: int, offset: int) -> bytes | None:
-    """Return bytes from the kernel's cache; None if they have to be read from the disk."""
-    buffer = bytearray(length)
-    try:
-        return bytes(buffer) if os.preadv(descriptor, [buffer], offset, os.RWF_NOWAIT) == length else None
-    except OSError:
-        return None

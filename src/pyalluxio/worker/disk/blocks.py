@@ -3,14 +3,18 @@
     <dirs.path>/alluxioworker/                                   storage directory, locked while a worker uses it
         16777216                                                 committed block: its id in decimal
         .tmp_blocks/<session mod 1024>/<session hex>-<block id>  block being written
+        .checksums/16777216                                      its checksums, unless they are an attribute of its file
         .worker                                                  which worker the disk belongs to (`identity`)
 
 Everything is world-writable, because short-circuit clients run as other users and write the temporary files themselves.
 The sticky bit, which has no effect on files, marks blocks that a client wrote and that may be the only copy: this must
 survive a restart. Format 1 only marked those that were to be persisted; official workers mark none. So if `.worker` is
-missing or has another format than 2, all blocks are marked when the directory is opened. Committing is a rename: a
-crash leaves a temporary file, which the next start deletes, or a complete block, which it adds. Every call here may
-wait for a disk, so `disk.Disk` decides where it runs.
+missing or has a format below 2, all blocks are marked when the directory is opened. Format 3 adds the checksums
+(`wire.checksums`); blocks without any are read unverified until the scrub has adopted them.
+
+Committing stores the checksums and then renames the file: a crash leaves a temporary file or checksums without a block,
+which the next start deletes, or a complete block, which it adds. Every call here may wait for a disk, so `disk.Disk`
+decides where it runs.
 """
 
 from __future__ import annotations
@@ -31,7 +35,9 @@ from typing import NamedTuple, TypeVar
 from pyalluxio.errors import ConfigurationError, InvariantViolated, Unavailable
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.worker.disk.block_io import failed
+from pyalluxio.wire import checksums as records
+from pyalluxio.wire.checksums import Checksums, record_path, stored_checksums
+from pyalluxio.worker.disk.block_io import failed, write_all
 from pyalluxio.worker.store import Location
 from pyalluxio.worker.store.file_ids import GROUP_BITS
 
@@ -39,7 +45,8 @@ log = logging.getLogger(__name__)
 
 TEMPORARY_FOLDER = ".tmp_blocks"
 IDENTITY_FILE = ".worker"
-FORMAT = 2
+FORMAT = 3
+FORMAT_WITH_MARKS = 2
 SUBFOLDERS_MAX = 1024
 PERMISSIONS = 0o777
 PINNED_BIT = stat.S_ISVTX
@@ -71,6 +78,13 @@ class FoundBlock(NamedTuple):
     length_bytes: int
     is_pinned: bool  # written by a client, and perhaps the only copy
     written_s: float = 0.0  # when its last byte was written, seconds since 1970
+
+
+class OpenBlock(NamedTuple):
+    """A block's file and its checksums, if it has any."""
+
+    descriptor: int
+    checksums: Checksums | None
 
 
 def unwritten(found: Collection[FoundBlock], boot_s: float) -> set[BlockId]:
@@ -180,7 +194,9 @@ class BlockFiles:
             self._lock(location, path)
             self._check_room(location, path, capacity_bytes)
             self._empty_temporary_folder(path)
-            return _in_order(self._scan(location))
+            found = _in_order(self._scan(location))
+            self._delete_stray_checksums(location)
+            return found
 
         try:
             return _despite_cleaners(attempt)
@@ -245,16 +261,50 @@ class BlockFiles:
             self._unlink(linked)
         return True
 
-    def commit(self, location: Location, session_id: SessionId, block_id: BlockId, length_max: int) -> int:
-        """Return the length of a written file, and give it its block name unless it is longer than `length_max`."""
-        path = self.temporary_path(location, session_id, block_id)
+    def commit(self, location: Location, session_id: SessionId, block_id: BlockId, checksums: Checksums) -> None:
+        """Give a written file its checksums and its block name. Raises Unavailable: it has another length."""
+        path, block_path = self.temporary_path(location, session_id, block_id), self.block_path(location, block_id)
         try:
-            length = os.stat(path).st_size
-            if length <= length_max:
-                os.rename(path, self.block_path(location, block_id))
+            if (length := os.stat(path).st_size) != checksums.length_bytes:
+                raise Unavailable(
+                    f"The file of block {block_id} has {length} bytes, but {checksums.length_bytes} were written: "
+                    "another program has changed it. Write the file again."
+                )
+            self._store_checksums(path, block_path, checksums)
+            os.rename(path, block_path)
+        except OSError as error:
+            self._unlink(record_path(block_path))
+            raise failed(error, path) from error
+
+    def adopt(self, location: Location, block_id: BlockId, checksums: Checksums) -> None:
+        """Store the checksums of a committed block that had none."""
+        path = self.block_path(location, block_id)
+        try:
+            self._store_checksums(path, path, checksums)
         except OSError as error:
             raise failed(error, path) from error
-        return length
+
+    def _store_checksums(self, path: str, block_path: str, checksums: Checksums) -> None:
+        """Store them for the file at `path`, which has or gets the name `block_path`."""
+        record = checksums.record()
+        if len(record) <= records.ATTRIBUTE_BYTES_MAX:
+            with suppress(OSError):  # the file system has no attributes, or the file belongs to another user
+                os.setxattr(path, records.ATTRIBUTE, record)
+                return
+        beside = record_path(block_path)
+        self._make_folder(os.path.dirname(beside))
+        self._unlink(beside)
+        if len(record) <= records.LINK_BYTES_MAX:
+            with suppress(OSError):  # nor has every file system links
+                os.symlink(record.hex(), beside)
+                return
+        # A reader that comes too early finds an incomplete record, which counts as none.
+        descriptor = self._create(beside)
+        try:
+            os.fchmod(descriptor, self._permissions & 0o644)
+            write_all(descriptor, record, 0)
+        finally:
+            os.close(descriptor)
 
     def problem(self, location: Location) -> str | None:
         """Return why a directory can no longer be used, None while it works; may wait for its disk.
@@ -334,8 +384,10 @@ class BlockFiles:
             log.warning("Cannot remove the pin mark of block %d: %s", block_id, error)
 
     def remove(self, location: Location, block_id: BlockId) -> None:
-        """Delete a committed block's file; a missing one is not an error."""
-        self._unlink(self.block_path(location, block_id))
+        """Delete a committed block's file and then its checksums; a missing one is not an error."""
+        path = self.block_path(location, block_id)
+        self._unlink(path)
+        self._unlink(record_path(path))
 
     def remove_all(self, location: Location, block_ids: Iterable[BlockId]) -> None:
         for block_id in block_ids:
@@ -344,8 +396,8 @@ class BlockFiles:
     def remove_temporary(self, location: Location, session_id: SessionId, block_id: BlockId) -> None:
         self._unlink(self.temporary_path(location, session_id, block_id))
 
-    def open_block(self, location: Location, block_id: BlockId, length_bytes: int) -> int | None:
-        """Return a descriptor to read a block; None if its file is missing, not a regular file, or too short.
+    def open_block(self, location: Location, block_id: BlockId, length_bytes: int) -> OpenBlock | None:
+        """Open a block for reading; return None if its file is missing, not a regular file, or too short.
 
         Raises:   Unavailable: no descriptor or memory is free now.  BlockUnreadable: any other error.
         """
@@ -353,6 +405,8 @@ class BlockFiles:
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
             found = os.fstat(descriptor)
+            if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
+                return OpenBlock(descriptor, stored_checksums(descriptor, path))
         except OSError as error:
             if descriptor >= 0:
                 os.close(descriptor)
@@ -362,8 +416,6 @@ class BlockFiles:
             if error.errno in _NOT_A_FILE:
                 return None
             raise BlockUnreadable(f"Block file {path}: {error.strerror}. Check its disk and its mode.") from error
-        if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
-            return descriptor
         os.close(descriptor)
         log.error("Block %d should have %d bytes; %s has %d", block_id, length_bytes, path, found.st_size)
         return None
@@ -441,6 +493,8 @@ class BlockFiles:
             for entry in entries:
                 if entry.name in (self._temporary_folder, IDENTITY_FILE):
                     continue
+                if entry.name == records.FOLDER and entry.is_dir(follow_symlinks=False):
+                    continue
                 if entry.is_dir(follow_symlinks=False):
                     log.warning("Deleting folder %s: it contains no blocks", entry.path)
                     shutil.rmtree(entry.path)
@@ -456,6 +510,15 @@ class BlockFiles:
                     log.warning("Deleting file %s: it is not a block", entry.path)
                     os.unlink(entry.path)
         return blocks
+
+    def _delete_stray_checksums(self, location: Location) -> None:
+        path = self._directories[location]
+        if os.path.isdir(f"{path}/{records.FOLDER}"):
+            with os.scandir(f"{path}/{records.FOLDER}") as entries:
+                for entry in entries:
+                    self._found_count[location] = self._found_count.get(location, 0) + 1
+                    if not os.path.lexists(f"{path}/{entry.name}"):
+                        self._unlink(entry.path)
 
     # --- parts --------------------------------------------------------------------------------------------------
 
@@ -476,6 +539,6 @@ class BlockFiles:
 
 def _has_marks(path: str) -> bool:
     try:
-        return bool(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"] >= FORMAT)
+        return bool(json.loads(Path(path, IDENTITY_FILE).read_bytes())["format"] >= FORMAT_WITH_MARKS)
     except (OSError, ValueError, KeyError, TypeError):
         return False

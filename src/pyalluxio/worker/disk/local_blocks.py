@@ -14,7 +14,7 @@ import os
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -25,14 +25,14 @@ from pyalluxio.errors import (
     BlockDoesNotExist,
     ConfigurationError,
     DeadlineExceeded,
-    OutOfRange,
     OutOfSpace,
     Unavailable,
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
+from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
-from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
-from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, FoundBlock, unwritten
+from pyalluxio.worker.disk.block_io import Mend, ReadFile, checksums_of, despite_full_disk, failed, write_all
+from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.disk.waiting_writers import WaitingWriters
@@ -60,7 +60,7 @@ LEASES_TIMEOUT_S = 1.0
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
 EVICTED_AT_ONCE_MAX = 250
-_COPY_BYTES = 8 << 20
+_COPY_BYTES = 2 << 20
 
 _T = TypeVar("_T")
 
@@ -101,6 +101,8 @@ class LocalBlocks:
         self.stored_files: Callable[[Sequence[InodeId]], Awaitable[Collection[InodeId]]] = _all_files
         # Returns the FileInfo of a file whose blocks may overflow into the under storage: see `writers_pins`.
         self.overflowing_file: Callable[[InodeId], Awaitable[Any | None]] = _no_file
+        # Replaces the damaged pieces in a range of a block: see `mending`.
+        self.mend: Callable[[BlockId, int, int], Awaitable[None]] | None = None
         self.waiting_writers = WaitingWriters(store, lambda file_ids: self.stored_files(file_ids))
         self._measured_s = dict.fromkeys(store.locations, -math.inf)
         self._waiting: dict[BlockId, list[asyncio.Future[None]]] = {}
@@ -370,39 +372,43 @@ class LocalBlocks:
         else:
             self._disks[block.location].post(_close, descriptor)
 
-    async def commit(self, session_id: SessionId, block_id: BlockId) -> CommittedBlock:
-        """Make a written block readable, with the length of its file.
+    async def commit(
+        self, session_id: SessionId, block_id: BlockId, checksums: Checksums | None = None
+    ) -> CommittedBlock:
+        """Make a written block readable.
+
+        checksums  of the bytes that were written; without them, the length and the content of the file count
 
         Raises:   BlockDoesNotExist: this session does not write it.  OutOfSpace: the file is longer than was reserved
-                  and there is no space for the rest.
+                  and there is no space for the rest.  Unavailable: it is not as long as its checksums say.
         """
         block = self._temporary(session_id, block_id)
-        disk, where = self._disks[block.location], block.location
-        commit: Callable[..., int] = partial(self._close_and_commit, self._written.pop(block_id, -1))
-        unclaimed = partial(self._commit_unclaimed, block)
-        while True:
-            reserved = block.reserved_bytes
+        disk, path = self._disks[block.location], self.files.temporary_path(block.location, session_id, block_id)
+        checksums = checksums or await checksums_of(disk, path)
+        length = checksums.length_bytes
+        if length > block.reserved_bytes:
+            await self.grow(session_id, block_id, length - block.reserved_bytes)
+
+        async def commit() -> None:
+            descriptor, unclaimed = self._written.pop(block_id, -1), partial(self._commit_unclaimed, block, length)
             self._committing.add(block_id)
             try:
-                length = await disk.change(commit, where, session_id, block_id, reserved, unclaimed=unclaimed)
+                await disk.change(self._close_and_commit, descriptor, block, checksums, unclaimed=unclaimed)
             finally:
                 self._committing.discard(block_id)
-            commit = self.files.commit
-            if length <= reserved:
-                if block.is_written:
-                    self.waiting_writers.note_write()
-                return self.store.commit(session_id, block_id, length)
-            await self.grow(session_id, block_id, length - reserved)
 
-    def _close_and_commit(
-        self, descriptor: int, where: Location, session_id: SessionId, block_id: BlockId, length_max: int
-    ) -> int:
+        await despite_full_disk(commit, partial(self.clear_disk, session_id, block_id, 0), path)
+        if block.is_written:
+            self.waiting_writers.note_write()
+        return self.store.commit(session_id, block_id, length)
+
+    def _close_and_commit(self, descriptor: int, block: TemporaryBlock, checksums: Checksums) -> None:
         _close(descriptor)
-        return self.files.commit(where, session_id, block_id, length_max)
+        self.files.commit(block.location, block.session_id, block.block_id, checksums)
 
-    def _commit_unclaimed(self, block: TemporaryBlock, length: int) -> None:
+    def _commit_unclaimed(self, block: TemporaryBlock, length: int, _: None) -> None:
         """Commit a block whose writer has been cancelled: its file has its final name, so the store must know it."""
-        if length <= block.reserved_bytes and self.store.temporary(block.block_id) is block:
+        if self.store.temporary(block.block_id) is block:
             with suppress(Unavailable):  # the disk failed meanwhile
                 self.store.commit(block.session_id, block.block_id, length)
 
@@ -413,22 +419,20 @@ class LocalBlocks:
 
         Raises:   BlockDoesNotExist: the source, with that length.  Those of `create`.
         """
-        source = self.store.lock(source_id)
+        source = await self.open_reader(source_id)
         try:
             if source is None or source.length_bytes != length:
                 raise BlockDoesNotExist(f"Block {source_id} of {length} bytes is not on this worker.")
-            path = await self.create(
-                session_id, block_id, length, medium=source.location.medium, pin=True, may_wait=False
-            )
-            disk = self._disks[self._temporary(session_id, block_id).location]
-            source_path = self.files.block_path(source.location, source_id)
-            if not await disk.change(self.files.link, source_path, path, length):
-                await _copy(self._disks[source.location], source_path, disk, path, length)
-            return await self.commit(session_id, block_id)
+            medium = source.block.location.medium
+            path = await self.create(session_id, block_id, length, medium=medium, pin=True, may_wait=False)
+            disk = self.disk_of_temporary(session_id, block_id)
+            is_linked = await disk.change(self.files.link, source.path, path, length)
+            checksums = source.file.checksums if is_linked else await _copy(source, disk, path)
+            return await self.commit(session_id, block_id, checksums)
         finally:
             self.end_session(session_id)
             if source is not None:
-                self.unlock(source)
+                source.close()
 
     def abort(self, session_id: SessionId, block_id: BlockId) -> None:
         """Discard a block being written."""
@@ -441,15 +445,16 @@ class LocalBlocks:
 
     # --- reading ------------------------------------------------------------------------------------------------
 
-    async def open_reader(self, block_id: BlockId, length_bytes: int = 0) -> BlockReader | None:
+    async def open_reader(self, block_id: BlockId, length_bytes: int = 0, *, is_use: bool = True) -> BlockReader | None:
         """Return a reader that keeps the block from being removed; None if it is not here or its file is damaged.
 
         length_bytes  the length that the reader expects; 0: unknown. A shorter block counts as damaged, and stays until
                       the master has confirmed that.
+        is_use        whether this read delays the block's eviction
 
         Raises:   Unavailable: the file cannot be opened now, which does not prove any damage.
         """
-        block = self.store.lock(block_id)
+        block = self.store.lock(block_id, is_use=is_use)
         if block is None:
             return None
         if block.length_bytes < length_bytes:
@@ -458,8 +463,8 @@ class LocalBlocks:
             return None
         disk = self._disks[block.location]
         try:
-            descriptor = await disk.transfer(
-                self.files.open_block, block.location, block_id, block.length_bytes, unclaimed=_close
+            opened = await disk.transfer(
+                self.files.open_block, block.location, block_id, block.length_bytes, unclaimed=_close_block
             )
         except Unavailable:
             self.unlock(block)
@@ -469,8 +474,8 @@ class LocalBlocks:
         except BaseException:
             self.unlock(block)
             raise
-        if descriptor is not None:
-            return BlockReader(self, block, disk, descriptor)
+        if opened is not None:
+            return BlockReader(self, block, disk, opened)
         self.unlock(block)
         self._drop_damaged(block)
         return None
@@ -614,12 +619,15 @@ class LocalBlocks:
         self._delete(placed.evicted)
         block = self.store.lock(block_id)
         assert block is not None, "a locked block cannot be removed"
-        source, target = self._disks[block.location], self._disks[placed.location]
+        target = self._disks[placed.location]
         try:
             pin = self.store.has_creation_pin(block_id)
             copy = await target.change(self.files.create_temporary, placed.location, session_id, block_id, pin)
-            await _copy(source, self.files.block_path(block.location, block_id), target, copy, block.length_bytes)
-            await target.change(self.files.commit, placed.location, session_id, block_id, block.length_bytes)
+            if (source := await self.open_reader(block_id)) is None:
+                raise BlockDoesNotExist(f"The file of block {block_id} is missing or too short.")
+            with closing(source):
+                checksums = await _copy(source, target, copy)
+            await target.change(self.files.commit, placed.location, session_id, block_id, checksums)
             old = self.store.finish_move(block, placed.location)
         except BaseException:
             self.store.abort_move(block, placed.location)
@@ -697,31 +705,32 @@ class LocalBlocks:
 class BlockReader:
     """A block open for reading. It cannot be removed until this is closed."""
 
-    def __init__(self, blocks: LocalBlocks, block: CommittedBlock, disk: Disk, descriptor: int) -> None:
+    def __init__(self, blocks: LocalBlocks, block: CommittedBlock, disk: Disk, opened: OpenBlock) -> None:
         self._blocks = blocks
-        self._block = block
+        self.block = block
         self.length_bytes = block.length_bytes
         self.path = blocks.files.block_path(block.location, block.block_id)
-        self.file = ReadFile(disk, descriptor, self.path)
+        mend: Mend | None = None if blocks.mend is None else partial(blocks.mend, block.block_id)
+        self.file = ReadFile(disk, opened.descriptor, self.path, opened.checksums, mend)
         self._is_locked = True
 
     async def read(self, offset: int, length: int) -> bytes:
-        """Return exactly `length` bytes from `offset`. Raises Unavailable if the disk cannot read them."""
+        """Return exactly `length` verified bytes from `offset`; raises as `ReadFile.read`."""
         return await self.file.read(offset, length)
 
     @property
     def may_be_leased(self) -> bool:
-        return self._blocks.may_lease(self._block)
+        return self._blocks.may_lease(self.block)
 
     def lease(self) -> Callable[[], None]:
         """Keep the block locked beyond `close`, until the returned function is called."""
-        return self._blocks.lease(self._block)
+        return self._blocks.lease(self.block)
 
     def close(self) -> None:
         if self._is_locked:
             self._is_locked = False
             self.file.close()
-            self._blocks.unlock(self._block)
+            self._blocks.unlock(self.block)
 
 
 class BlockWriter:
@@ -736,12 +745,14 @@ class BlockWriter:
         self.session_id = block.session_id
         self.block_id = block.block_id
         self.position = 0
+        self.checksums = Checksums()  # for `LocalBlocks.commit`
 
     async def write(self, data: bytes | memoryview) -> None:
         """Append. Raises OutOfSpace, and the position stays, if there is no room for `data`."""
         await self.reserve(self.position + len(data))
         write = partial(self.disk.transfer, self._write, data, self.position)
         await despite_full_disk(write, partial(self.clear_disk, len(data)), self.path)
+        self.checksums.append(data)
         self.position += len(data)
 
     async def clear_disk(self, refused_bytes: int) -> None:
@@ -775,11 +786,13 @@ class BlockWriter:
             await self._blocks.grow(self.session_id, self.block_id, missing, may_wait=False)
 
     async def read(self, offset: int, length: int) -> bytes:
-        """Return bytes written so far, to copy them elsewhere."""
-        try:
-            return await self.disk.transfer(self._read, offset, length)
-        except OSError as error:
-            raise failed(error, self.path) from error
+        """Return bytes written so far, to copy them elsewhere; verified if they were all written by this writer."""
+        checksums = self.checksums if self.checksums.length_bytes == self.position else None
+        return await ReadFile(self.disk, await self.descriptor(), self.path, checksums).read(offset, length)
+
+    async def has_written(self) -> bool:
+        """Return whether the file reaches the position."""
+        return (await self.disk.transfer(os.fstat, await self.descriptor())).st_size >= self.position
 
     def close(self) -> None:
         """End writing; the block still has to be committed or aborted, which closes its file."""
@@ -793,33 +806,20 @@ class BlockWriter:
         self._open()
         write_all(self._descriptor, data, offset)
 
-    def _read(self, offset: int, length: int) -> bytes:
-        self._open()
-        return os.pread(self._descriptor, length, offset)
-
     def _open(self) -> None:
         # Opened with the first bytes, so that a block of one chunk needs one call on the disk's threads, not two.
         if self._descriptor < 0:
             self._descriptor = os.open(self.path, os.O_RDWR | os.O_CLOEXEC)
 
 
-async def _copy(source: Disk, source_path: str, target: Disk, target_path: str, length: int) -> None:
-    """Copy a file; each disk is waited for by its own threads."""
-    for offset in range(0, length, _COPY_BYTES):
-        data = await source.transfer(_piece, source_path, offset, min(_COPY_BYTES, length - offset))
-        await target.transfer(_put_piece, target_path, offset, data)
-
-
-def _piece(path: str, offset: int, length: int) -> bytes:
-    try:
-        with open(path, "rb") as file:  # noqa: PTH123 - runs in a thread, paths are text
-            file.seek(offset)
-            data = file.read(length)
-    except OSError as error:
-        raise failed(error, path) from error
-    if len(data) != length:
-        raise OutOfRange(f"{path} ended at {offset + len(data)}; {offset + length} bytes were expected.")
-    return data
+async def _copy(source: BlockReader, target: Disk, path: str) -> Checksums:
+    """Copy a block into an empty file, and return its checksums; each disk is waited for by its own threads."""
+    checksums = Checksums()
+    for offset in range(0, source.length_bytes, _COPY_BYTES):
+        data = await source.read(offset, min(_COPY_BYTES, source.length_bytes - offset))
+        checksums.append(data)
+        await target.transfer(_put_piece, path, offset, data)
+    return checksums
 
 
 def _put_piece(path: str, offset: int, data: bytes) -> None:
@@ -831,8 +831,13 @@ def _put_piece(path: str, offset: int, data: bytes) -> None:
         raise failed(error, path) from error
 
 
-def _close(descriptor: int | None) -> None:
-    if descriptor is not None and descriptor >= 0:
+def _close_block(opened: OpenBlock | None) -> None:
+    if opened is not None:
+        os.close(opened.descriptor)
+
+
+def _close(descriptor: int) -> None:
+    if descriptor >= 0:
         os.close(descriptor)
 
 

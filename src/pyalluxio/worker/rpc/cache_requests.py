@@ -30,6 +30,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
@@ -278,12 +279,11 @@ class CacheRequests:
             return None
         try:
             self._metrics.add(counters.CACHE_REMOTE_BLOCKS if source.worker else counters.CACHE_UFS_BLOCKS)
-            await self._fill(session, block_id, source)
-            return await self._blocks.commit(session, block_id)
+            return await self._blocks.commit(session, block_id, await self._fill(session, block_id, source))
         finally:
             self._blocks.end_session(session)
 
-    async def _fill(self, session: SessionId, block_id: BlockId, source: CacheOrigin) -> None:
+    async def _fill(self, session: SessionId, block_id: BlockId, source: CacheOrigin) -> Checksums:
         writer = self._blocks.open_writer(session, block_id)
         pieces = self._from_worker(block_id, source) if source.worker else self._from_ufs(block_id, source)
         try:
@@ -296,6 +296,7 @@ class CacheRequests:
             raise Unavailable(
                 f"Block {block_id} should have {source.length_bytes} bytes; its source sent {writer.position}."
             )
+        return writer.checksums
 
     async def _from_ufs(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
         rest = source.length_bytes
@@ -310,21 +311,27 @@ class CacheRequests:
 
     async def _from_worker(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
         request = pb.ReadRequest(block_id=block_id, offset=0, length=source.length_bytes, chunk_size=CHUNK_BYTES)
+        request.wantsChecksum = True
         if source.ufs_options is not None:
             request.open_ufs_block_options.CopyFrom(source.ufs_options)
         channel = Channel(source.worker, self._channel_options)
         try:
             stream = await channel.stream(method("alluxio.grpc.block.BlockWorker", "ReadBlock"), REMOTE_READ_TIMEOUT_S)
-            position = 0
+            position = crc = 0
             await stream.write(request)
             while position < source.length_bytes and (response := await stream.read()) is not None:
-                position += len(response.chunk.data)
+                data = response.chunk.data
+                position, crc = position + len(data), crc32c(data, crc)
                 request.offset_received = position
                 # The sender may have sent everything and closed the stream; then it needs no acknowledgement.
                 await stream.write_unless_ended(request)
-                yield response.chunk.data
+                yield data
+            last = None
             with suppress(AlluxioError):
                 await stream.done_writing()
+                last = await stream.read()  # official and older workers end without a checksum
+            if last is not None and last.HasField("crc32c"):
+                require_sent(last.crc32c, crc, f"block {block_id}")
         finally:
             await channel.close()
 

@@ -74,6 +74,11 @@ class ReadStreams:
         """Count reads that a serving process has answered from a lease."""
         _count_cached(self._metrics, read_count, sent_bytes)
 
+    async def mend(self, block_id: BlockId, begin: int, end: int) -> None:
+        """Mend a range of a block in which a serving process has found damage."""
+        if self._blocks.mend is not None:
+            await self._blocks.mend(block_id, begin, end)
+
     async def _open(self, request: Any) -> LocalBlock | _UfsBlock | _FetchedBlock:
         block_id = BlockId(request.block_id)
         if request.promote:
@@ -87,6 +92,8 @@ class ReadStreams:
                 raise
             reader = None
         if reader is not None:
+            if request.isForMending:
+                reader.file.checksums = None  # the other worker picks the good pieces by its own
             return LocalBlock(reader, request.offset, request.length, self._metrics)
         if not options.ufs_path and not options.block_in_ufs_tier:
             raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
@@ -234,7 +241,7 @@ class CopyOnRead:
         self._writer = None
         writer.close()
         try:
-            block = await self._blocks.commit(writer.session_id, writer.block_id)
+            block = await self._blocks.commit(writer.session_id, writer.block_id, writer.checksums)
             await self._commit(block)
         except AlluxioError as error:
             # The reader has its bytes; the next registration or heartbeat reports the block to the master.

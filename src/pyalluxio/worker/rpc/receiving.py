@@ -4,7 +4,8 @@
 
 After any other end the data is discarded. Backpressure: the next message is read from the stream after the last one was
 written, so HTTP/2 flow control slows the sender. In the stream of a file, a command may stand for bytes of a block
-(`block_source`).
+(`block_source`). The commands of Python clients carry the checksum of all chunks so far, and one follows the last
+chunk.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from typing import Any, Protocol, runtime_checkable
 from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
+from pyalluxio.wire.checksums import crc32c, require_sent
 from pyalluxio.wire.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.rpc.stream_calls import for_stream
@@ -59,22 +61,27 @@ async def receive_block(
         if first is None:
             return
         opened_by = first_command(first)
+        is_summed, crc = opened_by.HasField("crc32c"), 0
         async with opened(opened_by) as target:
             async for payload in requests:
                 command, data = _parse(payload)
                 if command is None:
                     if not data:
                         raise InvalidArgument("WriteBlock got an empty chunk.")
+                    if is_summed:
+                        crc = crc32c(data, crc)
                     await target.write(data)
                     count(len(data))
                 else:
                     _check_same(command, opened_by)
                     _check_position(command, target.position)
+                    if is_summed and command.HasField("crc32c"):
+                        require_sent(command.crc32c, crc, "a WriteBlock stream")
                     if command.HasField("fromBlock") and isinstance(target, FileTarget):
                         await target.copy(command.fromBlock)
                     if command.flush:
                         await target.flush()
-                        yield pb.WriteResponse(offset=target.position)
+                        yield pb.WriteResponse(offset=target.position, comparesChecksums=is_summed or None)
                 del payload, data  # a stream that waits for its client holds no chunk
             content_hash = await target.commit()
             if content_hash:

@@ -6,6 +6,7 @@ Rules of the stream (client = official or Python):
 2. Chunks are never empty and never exceed the request in sum. HTTP/2 flow control paces them: one chunk is in flight
    here, the window holds the rest, so a client that stops reading holds back its own stream only.
 3. A client may half-close early: the stream then ends with OK and the block is unlocked.
+4. A worker that makes a replica asks for the checksum of all chunks, which follows the last one.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.wire.checksums import crc32c
 from pyalluxio.wire.frames import data_of_read_response, read_response
+from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
@@ -69,13 +72,18 @@ async def send_block(
         chunk = chunk_bytes(first, chunk_bytes_max)
         if first.length > chunk:  # a reply of one chunk is sent before the client could cancel it
             client_is_done = asyncio.create_task(_take_acknowledgements(requests))
+        crc = 0 if first.wantsChecksum else None
         async with opened(first) as source:
             while response := await source.response(chunk):
                 if client_is_done is not None and client_is_done.done():
                     client_is_done.result()  # an error of the request stream ends this one too
                     return
+                if crc is not None:
+                    crc = crc32c(data_of_read_response(response), crc)
                 yield response
                 del response  # the next one uses its memory
+            if crc is not None:
+                yield pb.ReadResponse(crc32c=crc).SerializeToString()
             await source.finish()
     except AlluxioError as error:
         raise for_stream(error) from error

@@ -12,6 +12,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
 from pyalluxio.ids import BlockId, SessionId
+from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
@@ -80,6 +81,7 @@ class ShortCircuit:
         is_kept = False
         block_id: BlockId | None = None
         keeps_failed = False
+        checksums: Checksums | None = None  # official clients send none
         self._metrics.active_local += 1
         try:
             async for request in requests:
@@ -88,7 +90,10 @@ class ShortCircuit:
                     keeps_failed = _keeps_failed(request)
                     path = await self._create(session, block_id, request)
                     is_source = self._blocks.is_unfinished_in_memory(block_id)
-                    yield pb.CreateLocalBlockResponse(path=path, isSource=is_source or None)
+                    yield pb.CreateLocalBlockResponse(path=path, isSource=is_source or None, takesChecksums=True)
+                elif request.checksums and request.block_id == block_id:
+                    if (checksums := Checksums.of_record(request.checksums)) is None:
+                        raise InvalidArgument(f"The checksums of block {block_id} are damaged. Write the file again.")
                 elif request.only_reserve_space and request.block_id == block_id:
                     if request.refusedBytes > 0:
                         await self._blocks.clear_disk(session, block_id, request.refusedBytes)
@@ -98,7 +103,7 @@ class ShortCircuit:
                 else:
                     raise InvalidArgument(f"CreateLocalBlock creates one block per stream; this one is {block_id}.")
             if block_id is not None:
-                block = await self._blocks.commit(session, block_id)
+                block = await self._blocks.commit(session, block_id, checksums)
                 await self._commit(block)
                 self._metrics.add(counters.BYTES_WRITTEN_DIRECT, block.length_bytes)
         except ResourceExhausted as error:

@@ -16,6 +16,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted
 from pyalluxio.ids import BlockId, file_id_of_block
+from pyalluxio.wire.checksums import crc32c, require_sent
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
@@ -89,7 +90,7 @@ class WriteStreams:
         if not request.HasField("id") or not request.data:
             raise InvalidArgument("PutBlock needs the id of a block, and at least one byte.")
         check_block_id(request.id, "PutBlock")
-        data = memoryview(request.data)
+        data = _intact_data(request, f"block {request.id}")
         command = pb.WriteRequestCommand(
             id=request.id,
             tier=request.tier,
@@ -113,8 +114,9 @@ class WriteStreams:
         """Write and publish a file of the under storage that has arrived in one message."""
         if request.command.type != pb.UFS_FILE:
             raise InvalidArgument("PutFile needs the command of a file in the under storage; use PutBlock for a block.")
+        data = _intact_data(request, request.command.create_ufs_file_options.ufs_path)
         async with self.opened(request.command) as target:
-            await target.write(memoryview(request.data))
+            await target.write(data)
             self.count_received(target.position)
             return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
 
@@ -208,6 +210,13 @@ class WriteStreams:
         return OverflowedBlock(mount, block_id, full_bytes, self._commit_in_ufs, self._metrics)
 
 
+def _intact_data(request: Any, what: str) -> memoryview:
+    data = memoryview(request.data)
+    if request.HasField("crc32c"):
+        require_sent(request.crc32c, crc32c(data), what)
+    return data
+
+
 class NewBlock:
     """A block of this worker; if it may, it continues in the under storage when there is no space for it."""
 
@@ -236,6 +245,8 @@ class NewBlock:
             raise InvalidArgument(f"Block {block_id} has no {length} bytes on this worker to continue from.")
         self.writer = self._blocks.open_writer(block.session_id, block_id)
         self.writer.position = length
+        if length and not await self.writer.has_written():
+            raise InvalidArgument(f"Block {block_id} has fewer than {length} bytes on this worker to continue from.")
         await self.overflow(OutOfSpace(f"This worker has no space for block {block_id}."))
 
     async def write(self, data: memoryview) -> None:
@@ -270,10 +281,7 @@ class NewBlock:
     async def _move(self, there: OverflowedBlock) -> None:
         local = self.writer
         while local is not None and there.position < local.position:
-            data = await local.read(there.position, min(_COPY_BYTES, local.position - there.position))
-            if not data:
-                raise InvalidArgument(f"Block {local.block_id} has {there.position} bytes here, not {local.position}.")
-            await there.write(data)
+            await there.write(await local.read(there.position, min(_COPY_BYTES, local.position - there.position)))
 
     async def flush(self) -> None:
         """Open the block's file if no byte has done that yet, so that a client learns of EMFILE before it sends any.
@@ -288,7 +296,7 @@ class NewBlock:
             await self._there.commit()
             return None
         self.writer.close()
-        block = await self._blocks.commit(self.writer.session_id, self.writer.block_id)
+        block = await self._blocks.commit(self.writer.session_id, self.writer.block_id, self.writer.checksums)
         # If the master fails, the block stays: the client retries, or a heartbeat reports it.
         await self._commit(block)
         return None

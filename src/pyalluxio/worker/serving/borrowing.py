@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.methods import Method, method
@@ -58,9 +59,11 @@ class Borrower:
 
     @asynccontextmanager
     async def _source(self, call: Call, request: Any) -> AsyncIterator[Source]:
-        is_part = request.length <= chunk_bytes(request, self._chunk_bytes_max) and not request.promote
+        is_usual = not (request.promote or request.isForMending)  # the second gets a file without checksums
+        is_part = is_usual and request.length <= chunk_bytes(request, self._chunk_bytes_max)
+        mend = partial(self._mend, call, request.block_id)
         if is_part and (lease := self._leases.find(request)):
-            with lease.reading(request.offset, request.length) as source:
+            with lease.reading(request.offset, request.length, mend) as source:
                 yield source
             return
         subject = messages.PART if is_part and self._leases.has_room else messages.READ
@@ -78,13 +81,18 @@ class Borrower:
                 return
             lent, disk, descriptor = self._lent(first)
             held.pop_all()
-        lease = Lease(exchange, ReadFile(disk, descriptor, lent.path), lent.end)
-        with lease.reading(request.offset, request.length) as source:
+        lease = Lease(exchange, ReadFile(disk, descriptor, lent.path, Checksums.of_record(lent.checksums)), lent.end)
+        with lease.reading(request.offset, request.length, mend) as source:
             if lent.is_lease:
                 self._leases.add(request.block_id, lease)
             else:
                 lease.release()
             yield source
+
+    async def _mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
+        with closing(self._link.begin(opening(messages.MEND, call))) as exchange:
+            exchange.post(packed((block_id, begin, end)))
+            await exchange.receive()
 
     async def _write_block(self, requests: AsyncIterator[bytes], call: Call) -> AsyncIterator[Any]:
         first = await anext(aiter(requests), None)
@@ -183,6 +191,7 @@ class _LentBlock:
         self._lent = lent  # None: the block has overflowed
         self._reserved_bytes = 0 if lent is None else lent[0].end
         self._is_asking = False
+        self._checksums = Checksums()
 
     async def write(self, data: memoryview) -> None:
         end = self.position + len(data)
@@ -199,6 +208,7 @@ class _LentBlock:
         if self._lent is not None:
             _, disk, descriptor = self._lent
             await disk.transfer(write_all, descriptor, data, self.position)
+            self._checksums.append(data)
 
     async def _ask_for_room(self, verb: str, wanted_bytes: int) -> None:
         reply = await self._ask(verb, wanted_bytes)
@@ -235,7 +245,8 @@ class _LentBlock:
             self._exchange.close(cancels=False)
 
     async def _ask(self, verb: str, wanted_bytes: int = 0, chunk: bytes = b"") -> Message | None:
-        self._exchange.post(packed(Progress(verb, self.position, wanted_bytes)))
+        record = b"" if verb == messages.CHUNK else self._checksums.record()
+        self._exchange.post(packed(Progress(verb, self.position, wanted_bytes, record)))
         self._is_asking = True
         if chunk:
             await self._exchange.pass_on(chunk)

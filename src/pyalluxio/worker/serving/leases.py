@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.disk.block_io import Mend, ReadFile
 from pyalluxio.worker.rpc.sending import FileRange
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.messages import packed
@@ -63,9 +63,9 @@ class Lease:
         self._sent_bytes = 0
 
     @contextmanager
-    def reading(self, offset: int, length: int) -> Iterator[FileRange]:
+    def reading(self, offset: int, length: int, mend: Mend | None = None) -> Iterator[FileRange]:
         # A ReadFile has one buffer, so each reader gets its own.
-        file = ReadFile(self._file.disk, self._file.descriptor, self._file.path)
+        file = ReadFile(self._file.disk, self._file.descriptor, self._file.path, self._file.checksums, mend)
         source = FileRange(file, offset, min(self.length_bytes, offset + length))
         self._holders += 1
         try:

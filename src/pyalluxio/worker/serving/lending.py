@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import InvariantViolated, Status
 from pyalluxio.obs.request_id import current_request
+from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.dispatcher import Dispatcher, not_served
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.handlers import Call, Handler
@@ -61,6 +62,8 @@ class Lender:
             await self._read(exchange, may_lease=subject == messages.PART)
         elif subject == messages.WRITE:
             await self._write(exchange)
+        elif subject == messages.MEND:
+            await self._reads.mend(*unpacked(await _next(exchange)))
         elif subject == messages.LOGIN:
             await self._logins.keep(exchange, call)
         elif subject == messages.WHO:
@@ -82,10 +85,10 @@ class Lender:
                 if request.length <= CACHED_BYTES_MAX:
                     await self._relay(exchange, request, source)
                 else:
-                    _lend(exchange, file.descriptor, file.path, file.disk, source.end)
+                    _lend(exchange, file.descriptor, file.path, file.disk, source.end, file.checksums)
                     _, source.sent_bytes = unpacked(await _next(exchange))
                 return
-            _lend(exchange, file.descriptor, file.path, file.disk, reader.length_bytes, is_lease=True)
+            _lend(exchange, file.descriptor, file.path, file.disk, reader.length_bytes, file.checksums, is_lease=True)
             end_lease = reader.lease()
         # The stream counts as ended, and the block stays locked. Closing a local source does not wait or fail.
         try:
@@ -116,6 +119,7 @@ class Lender:
                 if (writer := target.writer) is not None:
                     self._writes.count_received(progress.written_bytes - writer.position)
                     writer.position = progress.written_bytes
+                    writer.checksums = Checksums.of_record(progress.checksums) or writer.checksums
                 if progress.verb == messages.CHUNK:
                     await target.write(memoryview(await _next(exchange)))
                     self._writes.count_received(progress.wanted_bytes)
@@ -129,9 +133,19 @@ class Lender:
                 await target.commit()
 
 
-def _lend(exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int, *, is_lease: bool = False) -> None:
+def _lend(
+    exchange: Exchange,
+    descriptor: int,
+    path: str,
+    disk: Disk,
+    end: int,
+    checksums: Checksums | None = None,
+    *,
+    is_lease: bool = False,
+) -> None:
+    record = b"" if checksums is None else checksums.record()
     try:
-        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, is_lease)), descriptor)
+        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, is_lease, record)), descriptor)
     except OSError as error:
         raise failed(error, path) from error
 

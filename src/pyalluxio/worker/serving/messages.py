@@ -4,6 +4,7 @@
                                    or ReadResponse …           S may end early
     PART     a READ of one chunk, whose file M may lend for further reads
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
+    MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
     WHO      M: the identity of a channel, if it knows one; M ends the exchange when the login ends
     UPKEEP   see `upkeep`
@@ -22,7 +23,7 @@ from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.sasl import Identity
 
 READ, PART, WRITE, UPKEEP = "read", "part", "write", "upkeep"
-LOGIN, WHO = "login", "who"
+LOGIN, WHO, MEND = "login", "who", "mend"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 
@@ -32,6 +33,7 @@ class LentFile(NamedTuple):
     directory  of its disk
     end        for a reader, where its bytes end; for a writer, how many bytes are reserved
     is_lease   the block may serve further readers for a moment; `end` is its length then
+    checksums  for a reader, their record; empty if the block has none
     """
 
     path: str
@@ -39,6 +41,7 @@ class LentFile(NamedTuple):
     is_in_memory: bool
     end: int
     is_lease: bool = False
+    checksums: bytes = b""
 
 
 class Progress(NamedTuple):
@@ -46,11 +49,14 @@ class Progress(NamedTuple):
 
     The reply to the first three is the number of reserved bytes, or None if the block has overflowed into the under
     storage. From then on each chunk is passed to the main process, in the message after a CHUNK.
+
+    checksums  the record of the bytes in the file, which the main process commits, or reads if the block overflows
     """
 
     verb: str
     written_bytes: int
     wanted_bytes: int = 0
+    checksums: bytes = b""
 
 
 class _Caller(NamedTuple):

@@ -337,13 +337,14 @@ class BlockStore:
 
     # --- reading ------------------------------------------------------------------------------------------------
 
-    def lock(self, block_id: BlockId) -> CommittedBlock | None:
-        """Lock a block for reading, which counts as a use; None if it is not here. Pair with `unlock`."""
+    def lock(self, block_id: BlockId, *, is_use: bool = True) -> CommittedBlock | None:
+        """Lock a block for reading; None if it is not here. Pair with `unlock`. Only a use delays its eviction."""
         block = self._committed.get(block_id)
         if block is not None:
             block.readers += 1
             self._read[block_id] = block
-            self._touch(block)
+            if is_use:
+                self._touch(block)
         return block
 
     def unlock(self, block: CommittedBlock) -> None:

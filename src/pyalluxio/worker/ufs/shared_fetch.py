@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, UfsFileChanged
 from pyalluxio.ids import BlockId
+from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, write_all
@@ -33,7 +34,8 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
 log = logging.getLogger(__name__)
 
 PIECE_BYTES_MAX = 2 << 20
-# A connection to S3 delivers this in about three times the wait for its first byte.
+# A connection to S3 delivers this in about three times the wait for its first byte. It is a multiple of the
+# span of checksums, which are computed for each range by itself.
 RANGE_BYTES = 4 << 20
 CONNECTIONS_PER_BLOCK_MAX = 16
 BORROWED_MAX = 32
@@ -132,6 +134,7 @@ class _Fetch:
         self._starts = iter(range(0, block.length_bytes, RANGE_BYTES))
         self._ends: dict[int, int] = {}  # of the pieces behind a gap, by their starts
         self._ready_bytes = 0
+        self._checksums = Checksums(block.length_bytes)
         self._has_news = asyncio.Event()
         self._first: UfsBlockReader | None = None
         self._disk: Disk
@@ -144,6 +147,7 @@ class _Fetch:
 
     async def reaches(self, end: int) -> bool:
         """Wait until the file has all bytes before `end`; return False if it never will. Raises UfsFileChanged."""
+        _, end = self._checksums.pieces_around(0, end)  # only whole pieces can be verified
         while self._ready_bytes < end:
             if self.task.done():
                 self.task.result()
@@ -154,7 +158,7 @@ class _Fetch:
 
     def file(self) -> ReadFile:
         """Return the file for one reader. Do not close it: all readers share its descriptor."""
-        return ReadFile(self._disk, self._descriptor, self._path)
+        return ReadFile(self._disk, self._descriptor, self._path, self._checksums)
 
     async def open(self, start: int, length: int) -> UfsBlockReader:
         """Open a range. Raises UfsFileChanged: it is of another version than the first one."""
@@ -203,7 +207,7 @@ class _Fetch:
             await self._fill()
             assert self._first is not None
             await self._first.confirm()
-            committed = await blocks.commit(session, block_id)
+            committed = await blocks.commit(session, block_id, self._checksums)
             self._locked = blocks.store.lock(block_id)
             await self._owner.commit(committed)
         except BlockAlreadyExists:
@@ -249,6 +253,7 @@ class _Fetch:
             while position < end:
                 piece = await source.read_some(min(PIECE_BYTES_MAX, end - position))
                 self._owner.metrics.add(counters.BYTES_READ_PER_UFS, len(piece), source.mount_uri)
+                self._checksums.put(position, piece)
                 await self._write(piece, position)
                 self._ends[position] = position + len(piece)
                 position += len(piece)

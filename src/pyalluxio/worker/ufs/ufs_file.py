@@ -6,7 +6,6 @@ import asyncio
 from typing import Any
 
 from pyalluxio.errors import AlreadyExists
-from pyalluxio.ids import BlockId
 from pyalluxio.ufs import Condition, CreateOptions, UfsWriter
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
@@ -50,7 +49,7 @@ class UfsFile:
         self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
 
     async def copy(self, part: Any) -> None:
-        async for piece in self._source.pieces(BlockId(part.block_id), part.offset_in_file, part.length):
+        async for piece in self._source.pieces(part):
             await self._append(memoryview(piece))
 
     async def _create(self) -> UfsWriter:

@@ -1,0 +1,244 @@
+"""The CRC32C checksums of a block: how they are computed, where they are stored, and reads that verify them.
+
+A block has one checksum for each *piece* of 16 kB, so a small read has little to read besides its own bytes. The
+checksum of a piece continues that of the previous piece, and starts from 0 at each *span* of 128 kB:
+
+    piece      0        1          …   7            8        9
+    checksum   crc(0)   crc(0-1)   …   crc(0-7)     crc(8)   crc(8-9)
+
+So any run of pieces within a span is verified by one call, which is a third faster than a call for each piece. Spans
+are independent of each other, and can be written in any order.
+
+The *record* of a block is its length, its checksums, and a checksum of both. It is not part of the block's file, which
+official clients read as a whole. Workers and the Python clients on their hosts look for it in this order:
+
+    attribute user.crc32c of the file   if it is small enough, and the file system has extended attributes
+    .checksums/<block id>, a link       else if it is very small: a symbolic link in hex takes no page of the disk
+    .checksums/<block id>, a file       else
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import struct
+from array import array
+
+from google_crc32c import extend
+
+from pyalluxio.errors import DataLoss, Unavailable
+
+PIECE_BYTES = 16 << 10
+SPAN_BYTES = 128 << 10
+# A large read is verified in steps of this size, each while its bytes are still in the processor's cache.
+STEP_BYTES = 256 << 10
+FOLDER = ".checksums"
+ATTRIBUTE = "user.crc32c"
+# ext4 has one page for all attributes of a file. This is the record of a block of nearly 8 MB.
+ATTRIBUTE_BYTES_MAX = 2 << 10
+# tmpfs keeps a link's target of up to 128 characters in its inode.
+LINK_BYTES_MAX = 60
+
+_LENGTH, _CHECKSUM = struct.Struct("=Q"), struct.Struct("=I")
+_NO_ATTRIBUTE = frozenset({errno.ENODATA, errno.ENOTSUP})
+
+Bytes = bytes | bytearray | memoryview
+
+
+class Mismatch(DataLoss):
+    """Some of the bytes from `begin` to `end` of a block differ from their checksums."""
+
+    def __init__(self, begin: int, end: int) -> None:
+        super().__init__(f"Bytes {begin} to {end} of a block do not match their checksums.")
+        self.begin = begin
+        self.end = end
+
+
+def crc32c(data: Bytes, before: int = 0) -> int:
+    """Return the checksum of `data`, or of bytes with the checksum `before` followed by `data`."""
+    return extend(before, data)  # type: ignore[no-any-return]
+
+
+def require_sent(sent: int, received: int, what: str) -> None:
+    """Raise Unavailable unless the checksum of the bytes that arrived is that of their sender."""
+    if sent != received:
+        raise Unavailable(
+            f"The bytes of {what} were damaged on their way to this worker, and are discarded: their CRC32C is "
+            f"{received:08x} instead of {sent:08x}. Try again, and check the network and the memory of both hosts."
+        )
+
+
+class Checksums:
+    """The checksums of the first `length_bytes` of a block."""
+
+    __slots__ = ("_values", "length_bytes")
+
+    def __init__(self, length_bytes: int = 0) -> None:
+        """Begin with no bytes, for `append`; or with a known length whose checksums `put` fills in."""
+        self.length_bytes = length_bytes
+        self._values = array("I", bytes(_CHECKSUM.size * _piece_count(length_bytes)))
+
+    # --- computing --------------------------------------------------------------------------------------------------
+
+    def append(self, data: Bytes) -> None:
+        self.put(self.length_bytes, data)
+
+    def put(self, offset: int, data: Bytes) -> None:
+        """Compute the checksums of bytes that begin a span, or continue where an earlier call has ended."""
+        view, values = memoryview(data), self._values
+        end = offset + len(view)
+        if end > self.length_bytes:
+            self.length_bytes = end
+            values.frombytes(bytes(_CHECKSUM.size * (_piece_count(end) - len(values))))
+        index, used = divmod(offset, PIECE_BYTES)
+        crc = values[index] if used else self._before(offset)
+        pieces_per_span, start = SPAN_BYTES // PIECE_BYTES, 0
+        for stop in range(PIECE_BYTES - used, len(view), PIECE_BYTES):
+            crc = values[index] = extend(crc, view[start:stop])
+            index, start = index + 1, stop
+            if not index % pieces_per_span:
+                crc = 0
+        if view:
+            values[index] = extend(crc, view[start:])
+
+    def _before(self, offset: int) -> int:
+        """Return the value from which the checksum of the piece at `offset` continues."""
+        return self._values[offset // PIECE_BYTES - 1] if offset % SPAN_BYTES else 0
+
+    # --- verifying --------------------------------------------------------------------------------------------------
+
+    def pieces_around(self, begin: int, end: int) -> tuple[int, int]:
+        """Return the start of the first piece of a range, and the end of its last one."""
+        return begin - begin % PIECE_BYTES, min(end + -end % PIECE_BYTES, self.length_bytes)
+
+    def matches(self, begin: int, data: Bytes) -> bool:
+        """Return whether `data` is the right content of whole pieces from `begin` on."""
+        end = begin + len(data)
+        if end > self.length_bytes:
+            return False
+        values, crc, position = self._values, self._before(begin), begin
+        span_end = begin - begin % SPAN_BYTES + SPAN_BYTES
+        if span_end < end:
+            view = memoryview(data)
+            for stop in range(span_end, end, SPAN_BYTES):
+                if extend(crc, view[position - begin : stop - begin]) != values[stop // PIECE_BYTES - 1]:
+                    return False
+                crc, position = 0, stop
+            data = view[position - begin :]
+        return bool(extend(crc, data) == values[(end - 1) // PIECE_BYTES])
+
+    def damaged_pieces(self, begin: int, data: Bytes) -> list[int]:
+        """Return the offsets of those pieces in `data` that do not match."""
+        view = memoryview(data)
+        starts = range(0, len(view), PIECE_BYTES)
+        return [begin + start for start in starts if not self.matches(begin + start, view[start : start + PIECE_BYTES])]
+
+    def pread(self, descriptor: int, length: int, offset: int) -> bytes:
+        """Return verified bytes of a block's file; none if the file ends before their last piece does.
+
+        Raises:   Mismatch.  OSError.
+        """
+        end = offset + length
+        begin, stop = self.pieces_around(offset, end)
+        if stop < end or not length:
+            return b""
+        data = os.pread(descriptor, stop - begin, begin)
+        if len(data) < stop - begin:
+            return b""
+        if not self.matches(begin, data):
+            raise Mismatch(begin, stop)
+        return data[offset - begin : end - begin]
+
+    def pread_into(self, descriptor: int, view: memoryview, offset: int, flags: int = 0) -> int:
+        """Fill `view` with verified bytes of a block's file, and return their number; fewer if the file ends early.
+
+        Only the parts of pieces at either end are copied. `flags` are those of `os.preadv`.
+
+        Raises:   Mismatch: `view` may contain the damaged bytes.  OSError.
+        """
+        position, end = offset, min(offset + len(view), self.length_bytes)
+        whole_end = end if end == self.length_bytes else end - end % PIECE_BYTES
+        while position < end:
+            is_whole = position < whole_end and not position % PIECE_BYTES
+            if is_whole:
+                begin, stop = position, min(position - position % STEP_BYTES + STEP_BYTES, whole_end)
+                target = view[begin - offset : stop - offset]
+            else:
+                begin, stop = self.pieces_around(position, position + 1)
+                target = memoryview(bytearray(stop - begin))
+            if os.preadv(descriptor, [target], begin, flags) < stop - begin:
+                break
+            if not self.matches(begin, target):
+                raise Mismatch(begin, stop)
+            if not is_whole:
+                stop = min(stop, end)
+                view[position - offset : stop - offset] = target[position - begin : stop - begin]
+            position = stop
+        return position - offset
+
+    # --- the record -------------------------------------------------------------------------------------------------
+
+    def record(self) -> bytes:
+        """Return the stored form, in the byte order of this host."""
+        content = _LENGTH.pack(self.length_bytes) + self._values.tobytes()
+        return content + _CHECKSUM.pack(extend(0, content))
+
+    @classmethod
+    def of_record(cls, record: bytes) -> Checksums | None:
+        """Return the checksums in a record; None if it is damaged itself, which says nothing about the block."""
+        if len(record) < _LENGTH.size + _CHECKSUM.size:
+            return None
+        (length_bytes,) = _LENGTH.unpack_from(record)
+        content, own = record[: -_CHECKSUM.size], record[-_CHECKSUM.size :]
+        if len(record) != _record_bytes(length_bytes) or _CHECKSUM.pack(extend(0, content)) != own:
+            return None
+        checksums = cls.__new__(cls)
+        checksums.length_bytes, checksums._values = length_bytes, array("I", content[_LENGTH.size :])
+        return checksums
+
+
+def _piece_count(length_bytes: int) -> int:
+    return -(-length_bytes // PIECE_BYTES)
+
+
+def _record_bytes(length_bytes: int) -> int:
+    return _LENGTH.size + _CHECKSUM.size * (_piece_count(length_bytes) + 1)
+
+
+# --- beside the block's file ----------------------------------------------------------------------------------------
+
+
+def record_path(block_path: str) -> str:
+    """Return where the record of a block is if it is not an attribute."""
+    folder, _, name = block_path.rpartition("/")
+    return f"{folder}/{FOLDER}/{name}"
+
+
+def stored_checksums(descriptor: int, block_path: str) -> Checksums | None:
+    """Return the checksums of an open block; None if it has none, as blocks of official and older workers do.
+
+    Raises:   OSError: they cannot be read now.
+    """
+    try:
+        return Checksums.of_record(os.getxattr(descriptor, ATTRIBUTE))
+    except OSError as error:
+        if error.errno not in _NO_ATTRIBUTE:
+            raise
+    path = record_path(block_path)
+    try:
+        return Checksums.of_record(_read_record(path))
+    except (FileNotFoundError, NotADirectoryError, ValueError):
+        return None
+
+
+def _read_record(path: str) -> bytes:
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
+    except OSError as error:
+        if error.errno != errno.ELOOP:
+            raise
+        return bytes.fromhex(os.readlink(path))  # noqa: PTH115 - paths are text
+    try:
+        return os.pread(descriptor, os.fstat(descriptor).st_size, 0)
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,294 @@
+"""A worker never serves, copies or stores a damaged byte, and mends it where another copy exists."""
+
+from __future__ import annotations
+
+import errno
+import os
+import random
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, get_block
+from pyalluxio.client.write.block_writer import (
+    LocalBlockWriter,
+    RemoteWriter,
+    Space,
+    WriteLimits,
+    block_command,
+    put_block,
+    put_file,
+    ufs_file_command,
+)
+from pyalluxio.errors import DataLoss, Unavailable
+from pyalluxio.ids import BlockId
+from pyalluxio.wire import frames
+from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.checksums import FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen import file_system_master_pb2
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.rpc.mending import Mender
+from pyalluxio.worker.store import DirectorySpec
+from pyalluxio.worker.ufs.head_starts import append_block
+from pyalluxio.worker.ufs.known_files import KnownFiles
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.waiting import until
+
+A, B = BlockId(1 << 24), BlockId(2 << 24)
+CONTENT = random.Random(43).randbytes(5 * SPAN_BYTES + 1234)
+LIMITS = WriteLimits(chunk_bytes=100_000, data_timeout_s=30, close_timeout_s=30)
+
+
+def flip(path: Path | str, offset: int) -> None:
+    with Path(path).open("r+b") as file:
+        file.seek(offset)
+        byte = file.read(1)[0]
+        file.seek(offset)
+        file.write(bytes([byte ^ 4]))
+
+
+def counts(worker: WorkerUnderTest) -> tuple[int, int]:
+    return worker.metrics.value(counters.PIECES_DAMAGED), worker.metrics.value(counters.PIECES_MENDED)
+
+
+class Workers:
+    """Workers that each have block A, and a master's knowledge of its file."""
+
+    def __init__(self, folder: Path, held: AsyncExitStack) -> None:
+        self._folder, self._held = folder, held
+        self.info = file_system_master_pb2.FileInfo(
+            path="/file", ufsPath=f"{folder}/ufs/file", mountId=MOUNT_ID, blockSizeBytes=len(CONTENT)
+        )
+        self.places = self.info.fileBlockInfos.add().blockInfo
+        self.places.blockId = A
+
+    async def add(self, *, is_lent: bool = False, has_block: bool = True) -> WorkerUnderTest:
+        number = len(self.places.locations)
+        worker = await self._held.enter_async_context(running_worker(self._folder, name=f"{number}", is_lent=is_lent))
+        address = self.places.locations.add(workerId=number).workerAddress
+        address.host, address.dataPort = "127.0.0.1", worker.server.port
+
+        async def file_info(file_id: int) -> Any:
+            return self.info
+
+        worker.blocks.mend = Mender(
+            worker.blocks,
+            UfsBlocks(worker.caching._mounts, KnownFiles(worker.files)),
+            file_info,
+            worker.metrics,
+            ChannelOptions(user="worker"),
+            lambda place: place.workerId == number,
+        ).mend
+        if has_block:
+            await worker.write_block(A, CONTENT, chunk=70_001)
+        return worker
+
+    def persist(self, content: bytes = CONTENT) -> None:
+        Path(self.info.ufsPath).write_bytes(content)
+        self.info.persistenceState = "PERSISTED"
+
+
+@pytest.fixture
+async def workers(tmp_path: Path) -> AsyncIterator[Workers]:
+    async with AsyncExitStack() as held:
+        yield Workers(tmp_path, held)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_exactly_the_reads_of_a_damaged_piece_fail(tmp_path: Path, seed: int) -> None:
+    """Writers and readers cut a block at any byte, so no boundary may hide damage or invent it."""
+    chance, path, checksums = random.Random(seed), tmp_path / "block", Checksums()
+    while (start := checksums.length_bytes) < len(CONTENT):
+        checksums.append(CONTENT[start : start + chance.choice((0, 1, PIECE_BYTES, chance.randrange(2 * SPAN_BYTES)))])
+    backwards = Checksums(len(CONTENT))
+    for start in reversed(range(0, len(CONTENT), SPAN_BYTES)):
+        backwards.put(start, CONTENT[start : start + SPAN_BYTES])
+    assert backwards.record() == checksums.record()
+    path.write_bytes(CONTENT)
+    flip(path, damaged := (len(CONTENT) - 1, SPAN_BYTES, chance.randrange(len(CONTENT)))[seed])
+    first = damaged - damaged % PIECE_BYTES
+    edges = [0, len(CONTENT), first, min(first + PIECE_BYTES, len(CONTENT)), SPAN_BYTES, 3 * SPAN_BYTES]
+    with path.open("rb") as file:
+        for _ in range(200):
+            begin, end = sorted(chance.choice([*edges, *chance.sample(range(len(CONTENT)), 6)]) for _ in range(2))
+            view = memoryview(bytearray(end - begin))
+            if begin < end and begin < first + PIECE_BYTES and first < end:
+                with pytest.raises(Mismatch):
+                    checksums.pread(file.fileno(), end - begin, begin)
+                with pytest.raises(Mismatch):
+                    checksums.pread_into(file.fileno(), view, begin)
+            else:
+                assert checksums.pread(file.fileno(), end - begin, begin) == CONTENT[begin:end]
+                assert checksums.pread_into(file.fileno(), view, begin) == len(view)
+                assert view == CONTENT[begin:end]
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_readers_do_not_notice_damage_that_the_storage_can_mend(workers: Workers, is_lent: bool) -> None:
+    """Streams, positioned reads and GetBlock each have their own way to the file; only bad pieces are fetched."""
+    worker = await workers.add(is_lent=is_lent)
+    workers.persist()
+    path = worker.folder / str(A)
+    for offset in (5, 3 * SPAN_BYTES):
+        flip(path, offset)
+    assert await worker.read_block(A, 0, len(CONTENT)) == CONTENT
+    flip(path, 200_000)
+    assert await worker.read_block(A, 199_000, 4096) == CONTENT[199_000:203_096]
+    flip(path, 300_000)
+    assert await get_block(worker.channel, ReadRange(A, 299_999, 2), 30) == CONTENT[299_999:300_001]
+    assert path.read_bytes() == CONTENT
+    assert counts(worker) == (4, 4)
+    assert worker.metrics.value(counters.BYTES_READ_PER_UFS, str(worker.ufs)) == 4 * PIECE_BYTES
+
+
+async def test_two_damaged_replicas_mend_each_other(workers: Workers) -> None:
+    """Deleting each replica because the other one exists would lose the block."""
+    one, other = await workers.add(), await workers.add(is_lent=True)
+    for worker, pieces in ((one, (0, 2)), (other, (1, 3))):
+        for piece in pieces:
+            flip(worker.folder / str(A), piece * PIECE_BYTES)
+    assert await one.read_block(A, 0, len(CONTENT)) == CONTENT
+    assert await other.read_block(A, 0, len(CONTENT)) == CONTENT
+    assert counts(one) == counts(other) == (2, 2)
+
+
+async def test_damage_without_a_good_copy_is_an_error_and_the_block_stays(workers: Workers) -> None:
+    """Both replicas have the same bad piece. The rest can be saved, and nothing passes the piece on."""
+    one, other, empty = await workers.add(), await workers.add(), await workers.add(has_block=False)
+    for worker in (one, other):
+        flip(worker.folder / str(A), SPAN_BYTES)
+    with pytest.raises(DataLoss, match=f"Block {A} of /file is damaged: the piece at byte {SPAN_BYTES} "):
+        await one.read_block(A, 0, len(CONTENT))
+    with pytest.raises(DataLoss):
+        await append_block(one.blocks, A, lambda data: pytest.fail("damaged bytes would be stored"))
+    with pytest.raises(DataLoss):
+        request = pb.CacheRequest(block_id=A, length=len(CONTENT), source_host="127.0.0.1", source_port=one.server.port)
+        await empty.unary("Cache", request)
+    assert not empty.committed
+    assert await one.read_block(A, 0, SPAN_BYTES) == CONTENT[:SPAN_BYTES]
+    assert counts(one) == (1, 0), "one piece is counted once"
+
+
+async def test_a_copy_that_the_storage_contradicts_is_deleted(workers: Workers) -> None:
+    """Its checksums were computed from bad bytes, so no source can ever match them."""
+    worker = await workers.add()
+    workers.persist(stored := bytes(len(CONTENT)))
+    flip(worker.folder / str(A), 0)
+    with pytest.raises(Unavailable, match="is deleted"):
+        await worker.read_block(A, 0, 10)
+    await until(lambda: worker.blocks.store.committed(A) is None)
+    assert await worker.read_block(A, 0, 10, ufs_path=workers.info.ufsPath, block_size=len(stored)) == stored[:10]
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_bytes_that_change_on_their_way_are_refused(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch, is_lent: bool
+) -> None:
+    """A worker that computed its checksums from them would defend the damage for ever."""
+    worker, source = await workers.add(is_lent=is_lent, has_block=False), await workers.add()
+    framed = frames.write_request
+    monkeypatch.setattr(frames, "write_request", lambda data: framed(bytes(data)[::-1]))
+    stored = ufs_file_command(ufs_path=f"{worker.ufs}/new", mount_id=MOUNT_ID, owner="", group="", mode=0o644)
+    for command in (block_command(A, tier=0, medium="", pin=False, space=Space(100)), stored):
+        writer = await RemoteWriter.open(worker.channel, command, LIMITS)
+        await writer.write(memoryview(CONTENT))
+        with pytest.raises(Unavailable, match="damaged on their way"):
+            await writer.close()
+
+    unary = worker.channel.unary
+
+    async def damaging(rpc: Any, request: Any, timeout_s: float) -> Any:
+        request.data = request.data[::-1]
+        return await unary(rpc, request, timeout_s)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(worker.channel, "unary", damaging)
+        with pytest.raises(Unavailable, match="damaged on their way"):
+            await put_block(worker.channel, A, b"small", tier=0, medium="", limits=LIMITS, count=None)
+        with pytest.raises(Unavailable, match="damaged on their way"):
+            await put_file(worker.channel, stored, b"small", LIMITS)
+
+    read = type(await worker.stream("ReadBlock")).read
+
+    async def damaging_chunks(stream: Any) -> Any:
+        if (response := await read(stream)) is not None and response.HasField("chunk"):
+            response.chunk.data = response.chunk.data[::-1]
+        return response
+
+    monkeypatch.setattr("pyalluxio.wire.channel.Stream.read", damaging_chunks)
+    request = pb.CacheRequest(block_id=A, length=len(CONTENT), source_host="127.0.0.1", source_port=source.server.port)
+    with pytest.raises(Unavailable, match="damaged on their way"):
+        await worker.unary("Cache", request)
+    assert not worker.committed
+    assert not (worker.ufs / "new").exists()
+
+
+@pytest.mark.parametrize("is_official", [False, True])
+async def test_blocks_written_by_short_circuit_have_checksums(workers: Workers, is_official: bool) -> None:
+    """Those of a Python writer are from its own bytes, so they also cover the time before the commit."""
+    worker = await workers.add(has_block=False)
+    writer = await LocalBlockWriter.open(
+        worker.channel, A, tier=0, medium="", pin=False, space=Space(100), limits=LIMITS, count=lambda _: None
+    )
+    if is_official:
+        writer._checksums = None
+    await writer.write(memoryview(CONTENT))
+    if not is_official:
+        flip(next(worker.folder.glob(".tmp_blocks/*/*")), 7)
+    await writer.close()
+    if is_official:
+        flip(worker.folder / str(A), 7)
+    with pytest.raises(DataLoss):
+        await worker.read_block(A, 0, 10)
+    reader = LocalBlockReader(None, f"{worker.folder}/{A}", A, lambda _: None)
+    assert (reader.read_now(0, 10), reader.pread_now(memoryview(bytearray(10)), 0)) == (b"", 0)
+    assert reader.read_now(PIECE_BYTES, 10) == CONTENT[PIECE_BYTES : PIECE_BYTES + 10]
+    reader.close_now()
+
+
+def without_attributes(*arguments: object) -> None:
+    raise OSError(errno.ENOTSUP, os.strerror(errno.ENOTSUP))
+
+
+@pytest.mark.parametrize(("length", "place"), [(1000, "attribute"), (1000, "link"), (len(CONTENT), "file")])
+async def test_checksums_follow_their_block(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, length: int, place: str
+) -> None:
+    """Through a link, a move and a restart, also on a tmpfs without attributes; and they are deleted with it."""
+    if place != "attribute":
+        monkeypatch.setattr(os, "setxattr", without_attributes)
+        monkeypatch.setattr(os, "getxattr", without_attributes)
+    media = ("MEM", "SSD")
+    tiers = [TierDirectory(DirectorySpec(n, name, name, 8 << 20), f"{tmp_path}/{name}") for n, name in enumerate(media)]
+    blocks, session = LocalBlocks.open(tiers, ".tmp_blocks", 16), new_session()
+    Path(await blocks.create(session, A, length)).write_bytes(CONTENT[:length])
+    await blocks.commit(session, A)
+    await blocks.link(new_session(), B, A, length)
+    await blocks.move(new_session(), A, "SSD")
+    flip(tmp_path / "MEM" / str(B), 0)
+    with pytest.raises(DataLoss):
+        await blocks.move(new_session(), B, "SSD")
+    blocks.close()
+    flip(tmp_path / "SSD" / str(A), length - 1)
+    (tmp_path / "SSD" / FOLDER).mkdir(exist_ok=True)
+    (tmp_path / "SSD" / FOLDER / "77").write_bytes(b"of a block whose commit was interrupted")
+
+    blocks = LocalBlocks.open(tiers, ".tmp_blocks", 16)
+    beside = {record.name: "link" if record.is_symlink() else "file" for record in tmp_path.glob(f"*/{FOLDER}/*")}
+    assert beside == ({} if place == "attribute" else {str(A): place, str(B): place})
+    for block_id in (A, B):
+        reader = await blocks.open_reader(block_id)
+        assert reader is not None
+        with pytest.raises(DataLoss):
+            await reader.read(0, length)
+        reader.close()
+        await blocks.remove(block_id)
+    blocks.close()
+    assert not list(tmp_path.glob(f"*/{FOLDER}/*"))
