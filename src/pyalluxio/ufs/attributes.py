@@ -18,6 +18,8 @@ CONTENT_TYPE = "s3_content_type"
 TAGS = "s3_tags"  # the document <Tagging>
 HEADERS = "s3_headers"  # JSON: user metadata, Cache-Control and the like
 OF_OBJECT = (CONTENT_TYPE, HEADERS, TAGS)
+# The time of the object that they were read from, or that the file was written with them; the master has the rules.
+AS_OF, WRITTEN = "s3_as_of", b"written"
 
 KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 USER_PREFIX = "x-amz-meta-"
@@ -44,6 +46,11 @@ NO_ATTRIBUTES = Attributes()
 def of_object(xattr: Mapping[str, bytes] | None) -> dict[str, bytes]:
     """Return those of a file's extended attributes that go into a bucket with it."""
     return {name: xattr[name] for name in OF_OBJECT if xattr.get(name)} if xattr else {}
+
+
+def as_written(xattr: Mapping[str, bytes]) -> dict[str, bytes]:
+    """Return the extended attributes of a new file that is stored with those of `xattr`."""
+    return {**of_object(xattr), AS_OF: WRITTEN}
 
 
 def of_xattr(xattr: Mapping[str, bytes]) -> Attributes:

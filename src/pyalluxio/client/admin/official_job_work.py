@@ -75,6 +75,7 @@ async def _persist(files: PathCalls, config: PersistConfig, ordered_ms: int) -> 
             owner=file.owner,
             group=file.group,
             mode=file.mode,
+            xattr=file.xattr,
         )
         writer = await RemoteWriter.open(context.channel(address), command, WriteLimits())
         try:

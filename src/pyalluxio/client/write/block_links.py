@@ -9,7 +9,7 @@ A file that is written through is stored by one worker that has all of them. It 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -42,6 +42,7 @@ class HeadStart(NamedTuple):
     mount_id: int
     ufs_path: str
     replaces_file: bool
+    xattr: Mapping[str, bytes] | None = None  # that go into a bucket
 
 
 class State(Enum):
@@ -169,6 +170,7 @@ async def store_ahead(
         mountId=start.mount_id,
         ufsPath=start.ufs_path,
         replacesFile=start.replaces_file,
+        xattr=start.xattr,
         number=number,
         blockIds=[source.block_id for source in sources],
     )

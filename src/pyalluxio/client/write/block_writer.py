@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any, NamedTuple, Protocol
 
@@ -264,7 +264,15 @@ def block_command(block_id: int, *, tier: int, medium: str, pin: bool, space: Sp
 
 
 def ufs_file_command(
-    *, ufs_path: str, mount_id: int, owner: str, group: str, mode: int, acl: Any = None, file_id: int | None = None
+    *,
+    ufs_path: str,
+    mount_id: int,
+    owner: str,
+    group: str,
+    mode: int,
+    acl: Any = None,
+    file_id: int | None = None,
+    xattr: Mapping[str, bytes] | None = None,
 ) -> Any:
     """Return the command that opens a file of the under storage; `file_id` is that of the master."""
     command = block_worker_pb2.WriteRequestCommand(type=block_worker_pb2.UFS_FILE, id=-1, tier=0, medium_type="")
@@ -275,6 +283,10 @@ def ufs_file_command(
         options.acl.CopyFrom(acl)
     if file_id is not None:
         options.file_id = file_id
+    if xattr:
+        from pyalluxio.ufs.attributes import of_object
+
+        options.xattr.update(of_object(xattr))
     return command
 
 

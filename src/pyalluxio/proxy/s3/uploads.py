@@ -27,8 +27,8 @@ from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_links import HeadStart
 from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, HEADERS, TAGS
 from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
+from pyalluxio.ufs.attributes import as_written, of_object
 
 log = logging.getLogger(__name__)
 
@@ -198,7 +198,10 @@ def _upload_of(status: FileInfo) -> Upload | None:
         bucket, key, user = json.loads(status.xattr[RECORD])
     except (KeyError, ValueError, TypeError):
         return None
-    xattr = {name: status.xattr[name] for name in (CONTENT_TYPE, HEADERS, TAGS) if name in status.xattr}
-    start = HeadStart(status.file_id, *json.loads(status.xattr[TARGET])) if TARGET in status.xattr else None
+    xattr = as_written(status.xattr)
+    start = None
+    if TARGET in status.xattr:
+        mount_id, ufs_path, is_taken = json.loads(status.xattr[TARGET])
+        start = HeadStart(status.file_id, mount_id, ufs_path, is_taken, of_object(xattr))
     is_uncached = UNCACHED in status.xattr
     return Upload(status.name, Address(bucket, key), user, status.creation_time_ms, xattr, is_uncached, start)

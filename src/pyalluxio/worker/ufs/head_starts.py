@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -51,10 +51,11 @@ async def append_block(blocks: LocalBlocks, block_id: int, write: Callable[[memo
 class _HeadStart:
     """One upload. Its task owns the writer, and aborts it unless it was handed over."""
 
-    def __init__(self, mount_id: int, mount: Mount, path: str) -> None:
+    def __init__(self, mount_id: int, mount: Mount, path: str, xattr: Mapping[str, bytes]) -> None:
         self.mount_id = mount_id
         self.mount = mount
         self.path = path
+        self.xattr = xattr
         self.waiting: dict[int, Sequence[int]] = {}  # the blocks of parts, by their numbers
         self.waiting_count = 0
         self.begun = 0  # the number of the latest part that was begun
@@ -121,7 +122,7 @@ class HeadStarts:
             is_useless = request.replacesFile and mount.ufs.is_object_store  # an upload cannot get another key
             if is_useless or len(self._tasks) >= UPLOADS_MAX:
                 return HeadStartResponse()
-            found = self._begin(upload_id, _HeadStart(request.mountId, mount, path))
+            found = self._begin(upload_id, _HeadStart(request.mountId, mount, path, dict(request.xattr)))
         if request.number <= found.begun or found.waiting_count + len(request.blockIds) > WAITING_BLOCKS_MAX:
             self._drop(upload_id)
             return HeadStartResponse()
@@ -207,7 +208,9 @@ class HeadStarts:
         mount, unfinished = start.mount, ""
         if self._publisher is not None:
             unfinished = await self._publisher.unfinished_path(start.mount_id, upload_id)
-        options = CreateOptions(mode=0o600, create_parents=mount.ufs.is_object_store, unfinished_path=unfinished)
+        options = CreateOptions(
+            mode=0o600, create_parents=mount.ufs.is_object_store, unfinished_path=unfinished, xattr=start.xattr
+        )
         writer = await mount.ufs.create(start.path, options)
         if unfinished and writer.is_beside:
             await _abort(writer, start.path)
