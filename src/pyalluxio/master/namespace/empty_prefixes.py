@@ -1,17 +1,22 @@
-"""Deletes keys as a bucket does, for the S3 endpoint: a directory ends with its last key, unless it has a marker.
+"""Directories in a bucket that have become empty, and may have no marker.
 
-The namespace does not know which directories have markers, since other programs write them, too. So the bucket is asked
-once for each directory that has become empty here. A directory at the top is a bucket of the endpoint, and stays.
+The S3 endpoint deletes keys as a bucket does: a directory ends with its last key, unless it has a marker. The namespace
+does not know which directories have one, since other programs write markers, too. So the bucket is asked once for each
+directory that has become empty here. A directory at the top is a bucket of the endpoint, and stays.
+
+A directory also counts as stored once a file in it is being written through. If that write is given up, the directory
+gets a marker, or the next sync would take it for deleted.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from contextlib import aclosing
 from functools import partial
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, NotLeader, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, InvalidPath, NotLeader, UfsFileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -24,6 +29,7 @@ from pyalluxio.ufs.objects.object_store import ObjectUfs
 
 log = logging.getLogger(__name__)
 
+KEEP_TIMEOUT_S = 5.0
 # Azure may keep real directories, which nothing tells from markers.
 _WITH_DIRECTORIES = ("abfs", "wasb")
 
@@ -46,6 +52,33 @@ async def delete_key(master: FileSystemMaster, user: str, request: DeleteRequest
         raise
     except AlluxioError as error:
         log.info("The empty directory %s stays until its metadata is synced: %s", path, error)
+
+
+def keep_after_failed_write(master: FileSystemMaster, path: str) -> None:
+    """Keep the directory of a file that was given up. The writer does not wait: the bucket may be why it failed."""
+    directory = paths.parent(path)
+    with master.view() as context:
+        inode = _empty(master, context, directory)
+        ufs_path, mount = context.mounts.resolve(path)
+    if inode is None or key_folders.is_implied(inode.xattr) or key_folders.is_upload(inode.xattr):
+        return
+
+    async def keep() -> None:
+        fence = master.pipeline.fence()
+        try:
+            ufs = master.under_storages.of_mount(mount.mount_id)
+            if not isinstance(ufs, ObjectUfs):
+                return
+            async with master.locks.hold((directory,), LOCK_TIMEOUT_S), asyncio.timeout(KEEP_TIMEOUT_S):
+                await fence.confirm()
+                with master.view() as context:
+                    is_still_empty = _empty(master, context, directory) is not None
+                if is_still_empty:
+                    await ufs.keep_parent(ufs_path)
+        except (AlluxioError, TimeoutError) as error:
+            log.info("The empty directory %s has no marker, and may vanish at the next sync: %r", directory, error)
+
+    master.run_in_background(keep(), "keep-directory")
 
 
 async def _unmark(master: FileSystemMaster, path: str) -> None:
@@ -92,7 +125,10 @@ async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
 
 def _empty(master: FileSystemMaster, context: ReadContext, path: str) -> Inode | None:
     """Return the stored directory at a path if it is empty, and not known to have a marker."""
-    inode = lookup(context.tx, path).inode
+    try:
+        inode = lookup(context.tx, path).inode
+    except InvalidPath:
+        return None
     if inode is None or not inode.is_directory or inode.child_count or inode.persistence_state != PERSISTED:
         return None
     stays = path in context.mounts.mounts or key_folders.is_written(inode.xattr) or master.reserved.has_any_in(path)

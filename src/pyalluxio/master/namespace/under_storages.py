@@ -33,6 +33,7 @@ from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
 from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.registry import open as open_ufs
 
 log = logging.getLogger(__name__)
@@ -192,7 +193,7 @@ class UnderStorages:
             case steps.DeleteFile():
                 return await _attempt(self._delete_file(ufs, step), step.ufs_path)
             case steps.DeleteDirectory():
-                return await _attempt(_delete_all(ufs, step.ufs_path, fence), step.ufs_path)
+                return await _attempt(_delete_all(ufs, step.ufs_path, fence, step.keeps_parent), step.ufs_path)
             case steps.DeleteKnownDirectory():
                 await _check_known(ufs, step)
                 return await _attempt(_delete_all(ufs, step.ufs_path, fence), step.ufs_path)
@@ -218,12 +219,18 @@ class UnderStorages:
         raise InvalidArgument(f"The under storage does not support {type(step).__name__}.")
 
     async def _delete_file(self, ufs: Ufs, step: steps.DeleteFile) -> bool:
+        is_own = True
         if step.unfinished_id is not None:
             own = self._published.own_at(step.path, step.unfinished_id)
             found = await ufs.status(step.ufs_path) if own else None
-            if found is None or Content(found.length_bytes, found.content_hash or "") not in own:
-                return False
-        return await ufs.delete_file(step.ufs_path)
+            is_own = found is not None and Content(found.length_bytes, found.content_hash or "") in own
+        if not isinstance(ufs, ObjectUfs):
+            return is_own and await ufs.delete_file(step.ufs_path)
+        if is_own:
+            await ufs.delete_object(step.ufs_path)
+        if step.keeps_parent:
+            await ufs.keep_parent(step.ufs_path)
+        return is_own
 
     async def _with_parents(
         self, ufs: Ufs, path: str, fence: Fence, act: Callable[[], Awaitable[StepResult]]
@@ -245,7 +252,7 @@ class UnderStorages:
 
     async def _create_parents(self, ufs: Ufs, path: str, fence: Fence) -> bool:
         """Create missing directories above a path in the storage; False if there are none, or it does not answer."""
-        parents = self._parents_of(path)
+        parents = () if isinstance(ufs, ObjectUfs) else self._parents_of(path)  # keys need none
         try:
             if not parents or await ufs.status(parents[-1].ufs_path) is not None:
                 return False
@@ -334,6 +341,10 @@ def fingerprint_text(ufs: Ufs, status: UfsStatus | None, content_hash: str | Non
 async def _make_directory(ufs: Ufs, step: steps.MakeDirectory) -> StepResult:
     options = MkdirOptions(owner=step.owner, group=step.group, mode=step.mode, create_parents=False)
     try:
+        if isinstance(ufs, ObjectUfs):
+            if not step.is_implied:
+                await ufs.mark_directory(step.ufs_path, may_be_file=not step.is_free)
+            return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status_of_directory(step.ufs_path)))
         made = await ufs.make_directory(step.ufs_path, options)
     except AlreadyExists as error:
         raise InvalidArgument(
@@ -384,7 +395,9 @@ async def _move(ufs: Ufs, step: steps.Rename, fence: Fence) -> None:
         ) from error
 
 
-async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence) -> bool:
+async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence, keeps_parent: bool = True) -> bool:
+    if isinstance(ufs, ObjectUfs) and not keeps_parent:
+        return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm, keeps_parent=False)
     return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm)
 
 

@@ -271,10 +271,7 @@ def _keeps_parent(request: DeleteRequest, inode: Inode, parent: Inode) -> bool:
     """Return whether a bucket has to keep the directory of a deleted path, with a marker if necessary."""
     if request.is_key or key_folders.is_upload(inode.xattr) or key_folders.is_upload(parent.xattr):
         return False
-    if inode.is_directory or (inode.completed and not paths.is_temporary(request.path)):
-        return True
-    # A write that failed. Its directory counts as stored since the write began, but may have no key.
-    return parent.child_count == 1 and not key_folders.is_implied(parent.xattr)
+    return request.unfinished_id is None  # for a write that is given up, see `namespace/empty_prefixes.py`
 
 
 def _add_node(context: ReadContext, planned: DeletePlan, path: str, inode: Inode, listed: UfsOutcome | None) -> None:

@@ -80,21 +80,19 @@ async def _delete(request: Request, address: Address, only_etag: str | None) -> 
     etag = attributes.etag_of(found)
     if only_etag is not None and not conditions.matches(only_etag, etag):
         raise conditions.failure(etag)
-    fs, alluxio_only = request.fs, not request.settings.deletes_stored
-    if not found.is_directory or not found.length:
-        try:
-            await fs.delete(found.path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
-            return found.path
-        except NotFound:
-            return None
-        except FailedPrecondition:
-            now = await request.status(found.path)
-            if now is None or now.file_id != found.file_id:
-                return None  # replaced meanwhile: as if this request had come first
-            if not now.is_directory:
-                raise
+    try:
+        await folders.delete_key(request, found)  # a directory with content only loses its marker
+        return found.path
+    except NotFound:
+        return None
+    except FailedPrecondition:
+        now = await request.status(found.path)
+        if now is None or now.file_id != found.file_id:
+            return None  # replaced meanwhile: as if this request had come first
+        if not now.is_directory:
+            raise
     if found.xattr.get(FOLDER) == WRITTEN:
-        await fs.set_attribute(found.path, xattr={FOLDER: IMPLIED})
+        await request.fs.set_attribute(found.path, xattr={FOLDER: IMPLIED})
         return f"{found.path}/"  # its last key may have been deleted meanwhile
     return None
 

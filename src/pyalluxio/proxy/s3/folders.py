@@ -6,13 +6,15 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager, suppress
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import AlluxioError, AlreadyExists, NotDirectory, NotFound
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.ufs.registry import is_bucket
 
 log = logging.getLogger(__name__)
 
@@ -45,14 +47,26 @@ async def with_parents(request: Request, path: str, create: Callable[[], Awaitab
 
 
 async def _create_parents(request: Request, path: str) -> None:
-    top, missing = request.address.bucket_path, []
-    while (path := paths.parent(path)) != top and await request.status(path) is None:
+    """Create the missing parents. A bucket is not asked for them, and gets no markers: the key will imply them."""
+    top, missing, above = request.address.bucket_path, [], None
+    while (path := paths.parent(path)) != top and (above := await _known(request, path)) is None:
         missing.append(path)
-    if path == top:
-        await request.bucket()
+    is_in_bucket = is_bucket((above or await request.bucket()).ufs_path)
+    options: dict[str, Any] = {"write_type": request.settings.write_type}
+    if is_in_bucket:
+        options = {"write_type": "MUST_CACHE", "sync_interval_ms": -1}
     for each in reversed(missing):
-        with suppress(AlreadyExists):
-            await request.fs.create_directory(each, write_type=request.settings.write_type, xattr={FOLDER: IMPLIED})
+        if is_in_bucket or await request.status(each) is None:
+            with suppress(AlreadyExists):
+                await request.fs.create_directory(each, xattr={FOLDER: IMPLIED}, **options)
+
+
+async def _known(request: Request, path: str) -> FileInfo | None:
+    """Return the status of a path that the namespace has; the under storage is not asked."""
+    try:
+        return await request.fs.get_status(path, load_metadata_type="NEVER", sync_interval_ms=-1)
+    except (NotFound, NotDirectory):
+        return None
 
 
 @asynccontextmanager
@@ -67,6 +81,12 @@ async def pruned_after_failure(request: Request, path: str) -> AsyncIterator[Non
         raise
 
 
+async def delete_key(request: Request, found: FileInfo) -> None:
+    """Delete a file or an empty directory. Raises FailedPrecondition: it was replaced, or has content."""
+    alluxio_only = not request.settings.deletes_stored
+    await request.fs.delete(found.path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id, as_key=True)
+
+
 async def prune(request: Request, deleted: Iterable[str]) -> None:
     """Delete the empty directories above deleted paths that were created for keys only."""
     top = request.address.bucket_path
@@ -75,12 +95,11 @@ async def prune(request: Request, deleted: Iterable[str]) -> None:
         path = max(waiting, key=len)
         waiting.remove(path)
         try:
-            found = await request.status(path)
+            found = await _known(request, path)
             if found is None:
                 waiting.add(paths.parent(path))
             elif found.is_directory and not found.length and found.xattr.get(FOLDER) == IMPLIED:
-                alluxio_only = not request.settings.deletes_stored
-                await request.fs.delete(path, alluxio_only=alluxio_only, unchecked=False, file_id=found.file_id)
+                await delete_key(request, found)
                 waiting.add(paths.parent(path))
         except AlluxioError as error:  # most often it has a new key; an empty one is not listed
             log.debug("The folder %s stays: %s", path, error)
