@@ -25,6 +25,7 @@ from pyalluxio.errors import (
     ConfigurationError,
     InvalidArgument,
     UfsError,
+    UfsFileChanged,
     UfsFileDoesNotExist,
 )
 from pyalluxio.retry import Retry, RetryPolicy
@@ -32,6 +33,7 @@ from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.object_errors import Place, translated
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
@@ -106,6 +108,7 @@ class ObstoreObjects(Objects):
         self._open_unrepeated = open_unrepeated
         self._other_stores: dict[Callable[[], Any], asyncio.Future[Any]] = {}
         self._unusual_keys: UnusualKeys | None = None
+        self._md5_check = Md5Check(place.bucket)
 
     async def _store(self) -> Any:
         """Return obstore's store, opened at first use: that reads certificates, and may request credentials."""
@@ -237,6 +240,12 @@ class ObstoreObjects(Objects):
         return named
 
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
+        reader = await self._open_reader(key, offset, length)
+        if reader is not None and not offset and (length is None or length >= reader.file_bytes):
+            reader.is_compared = self._md5_check.applies_to(reader.found)
+        return reader
+
+    async def _open_reader(self, key: str, offset: int, length: int | None) -> _Reader | None:
         wanted: Any = {"offset": offset} if length is None else (offset, offset + max(length, 1))
         options: Any = None if not offset and length is None else {"range": wanted}
         store = await self._store()
@@ -397,7 +406,8 @@ class _Reader(UfsReader):
         # For those, 2.9 uses a checksum (Google Cloud), or length and modification time (Azure).
         self.is_own_hash = objects.type_name != "s3"
         self._objects = objects
-        self._key = found.key
+        self.found = found
+        self.is_compared = False  # with its MD5, at the first read
         self._stream = stream
         self._rest = memoryview(b"")
 
@@ -409,13 +419,24 @@ class _Reader(UfsReader):
         return b"".join(pieces)
 
     async def read_some(self, length_max: int) -> memoryview:
+        if self.is_compared:
+            self.is_compared = False
+            data = await self.read(self.file_bytes)
+            self._rest = memoryview(await self._objects._md5_check.intact(self.found, data, self._fetch_again))
         if not self._rest and self._stream is not None:
             try:
-                self._rest = memoryview(await self._objects._call(anext(self._stream), self._key))
+                self._rest = memoryview(await self._objects._call(anext(self._stream), self.found.key))
             except StopAsyncIteration:
                 self._stream = None
         piece, self._rest = self._rest[:length_max], self._rest[length_max:]
         return piece
+
+    async def _fetch_again(self) -> bytes:
+        again = await self._objects._open_reader(self.found.key, 0, None)
+        if again is None or again.content_hash != self.content_hash:
+            raise UfsFileChanged(f"{self.found.key} was replaced while it was being read. Open it again.")
+        async with again:
+            return await again.read(self.file_bytes)
 
     async def close(self) -> None:
         self._stream = None

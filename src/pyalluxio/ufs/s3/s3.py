@@ -63,6 +63,8 @@ class S3Objects(ObstoreObjects):
         self._has_tags = settings.type_name == "s3"
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
+        if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
+            self._md5_check.disable()
         self.encryption = {"ServerSideEncryption": "AES256"} if settings.is_encrypted else {}
         self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
 
