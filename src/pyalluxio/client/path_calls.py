@@ -74,6 +74,7 @@ class _InternalOptions(NamedTuple):
 
     avoid     workers that must not get any of the file
     hidden    the path does not exist until the file is complete; official masters ignore this
+    renamed   see `WriteOptions.is_renamed`
     linked    the content will come from `link`; needs `length_bytes`
     deferred  the caller is `write_whole`, which can start over, so a small file may be created only by `close`
     """
@@ -82,6 +83,7 @@ class _InternalOptions(NamedTuple):
     hidden: bool = False
     linked: bool = False
     deferred: bool = False
+    renamed: bool = False
 
     @classmethod
     def of(cls, keywords: Mapping[str, Any]) -> _InternalOptions:
@@ -684,7 +686,7 @@ class PathCalls:
         from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter
 
-        avoid, hidden, linked, deferred = _InternalOptions.of(internal)
+        avoid, hidden, linked, deferred, renamed = _InternalOptions.of(internal)
         path = self._new_path(path)
         defaults = self._defaults_at(path)
         kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
@@ -717,7 +719,7 @@ class PathCalls:
         if linked:
             wanted.withAllBlocks = True
         replicas = max(1, wanted.replicationMin, wanted.replicationDurable if kind == "ASYNC_THROUGH" else 1)
-        writing = WriteOptions(kind, replicas, wait_ms, policy, avoid)
+        writing = WriteOptions(kind, replicas, wait_ms, policy, avoid, renamed)
         async with self._naming_files_on_the_way(path):
             try:
                 writer = await AsyncFileWriter.create(self._context, path, wanted, writing, may_start_over=deferred)

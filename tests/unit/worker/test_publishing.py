@@ -102,8 +102,8 @@ async def test_a_file_is_reported_although_its_client_dies(tmp_path: Path, monke
     """The storage completes a request that was sent. Unknown to the master, the object would outlive its file."""
     master, publish = Master(tmp_path), UfsFile._publish
 
-    async def publish_for_a_dead_client(file: UfsFile, **options: Any) -> str | None:
-        content_hash = await publish(file, **options)
+    async def publish_for_a_dead_client(file: UfsFile, published: Any) -> str | None:
+        content_hash = await publish(file, published)
         writing.cancel()
         await asyncio.sleep(0)  # the storage's reply is on its way
         return content_hash

@@ -182,7 +182,7 @@ class Batch:
         else:
             options = {"write_type": _write_type(self._fs, file.target), "xattr": {}}
         options["xattr"][MARK] = self._mark(source)
-        return {**options, "hidden": True, "overwrite": self._order.overwrites}
+        return {**options, "hidden": True, "renamed": True, "overwrite": self._order.overwrites}
 
     def _mark(self, source: FileInfo) -> bytes:
         version = f"{source.file_id}:{source.last_modification_time_ms}:{source.length}"

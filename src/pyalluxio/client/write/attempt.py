@@ -4,6 +4,9 @@ A file that replaces another one is written beside it, at a temporary path that 
 over the old one when it is complete. While it is open it is renewed, so that the master can distinguish a slow writer
 from a dead one (`client/masters/renewals.py`). An abandoned file is deleted. Official masters support neither: they
 delete the old file first, and keep the incomplete one.
+
+In a bucket, a worker stores the object of such a file at its final key, and CompleteFile includes the rename; see
+`master/persist/target_writes.py`. Older servers store it under the temporary name, and the rename copies it.
 """
 
 from __future__ import annotations
@@ -31,6 +34,8 @@ class WriteOptions(NamedTuple):
     CACHE_THROUGH            to blocks and the under storage; if the blocks fail, the file goes on without them
     THROUGH                  to the under storage
     ASYNC_THROUGH            to pinned blocks; the master persists the file after it is complete
+
+    is_renamed  a hidden file's object gets a temporary name, too, and so never appears without the file's attributes
     """
 
     write_type: str
@@ -38,6 +43,7 @@ class WriteOptions(NamedTuple):
     persistence_wait_ms: int = 0
     policy: Policy | None = None
     avoid: Collection[WorkerAddress] = ()
+    is_renamed: bool = False
 
     @property
     def is_cached(self) -> bool:
@@ -125,7 +131,7 @@ class Attempt:
     def ufs_command(self) -> Any:
         """Return the command that opens the file in the under storage."""
         status = self.file.created
-        return ufs_file_command(
+        command = ufs_file_command(
             ufs_path=status.ufs_path,
             mount_id=status.mount_id,
             owner=status.owner,
@@ -133,6 +139,18 @@ class Attempt:
             mode=status.mode,
             file_id=status.file_id,
         )
+        if self._names_target:
+            options, created_with = command.create_ufs_file_options, self.file.options
+            options.target_ufs_path = self.file.status().ufs_path
+            if created_with.HasField("ifFileId"):
+                options.if_file_id = created_with.ifFileId
+            else:
+                options.only_new = not created_with.overwrite
+        return command
+
+    @property
+    def _names_target(self) -> bool:
+        return self.file.is_beside and self.options.is_through and not self.options.is_renamed
 
     async def complete(self, length_bytes: int, content_hash: str | None, xattr: Mapping[str, bytes]) -> None:
         """Complete the file with these extended attributes, and give it its path if it was written beside it."""
@@ -148,7 +166,7 @@ class Attempt:
             xattr=xattr,
         )
         renaming = request_options.replace_file(file.options) if file.is_beside else None
-        if renaming is not None and file.is_deferred:
+        if renaming is not None and (file.is_deferred or self._names_target):
             request_options.announce_rename(completing, created.path, file.path, renaming)
         if xattr and not file.knows_ids:
             # Such a master ignores the attributes in CompleteFile. Set afterwards, they would be lost in a crash.

@@ -21,7 +21,7 @@ from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.plan import Plan, Support, WritePlan, choose_plan
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
-from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidArgument
 
 log = logging.getLogger(__name__)
 
@@ -42,6 +42,7 @@ class AsyncFileWriter:
     def __init__(self, context: Context, file: NewFile, options: WriteOptions) -> None:
         self.status = file.status()
         self.is_removed = False  # given up, and deleted again
+        self.may_be_stored = False  # given up after a worker was told to publish it
         self._attempt = Attempt(context, file, options)
         self._plan: Plan | None = None
         self._state = State.OPEN
@@ -195,7 +196,7 @@ class AsyncFileWriter:
         try:
             self._check_length()
             self._attempt.expected_bytes = self._length_bytes
-            content_hash = await self._finish()
+            content_hash = await self._finish_or_lose()
             await self._attempt.complete(self._length_bytes, content_hash, self._xattr)
         except BaseException as error:
             await self._drop(error)
@@ -256,6 +257,16 @@ class AsyncFileWriter:
             data, self._buffer = self._buffer, bytearray()
             await self._streamed().write(memoryview(data))
 
+    async def _finish_or_lose(self) -> str | None:
+        """Like `_finish`. Raises FileReplaced: the storage has refused a compare-and-swap."""
+        try:
+            return await self._finish()
+        except AlreadyExists as error:
+            file = self._attempt.file
+            if not file.options.HasField("ifFileId"):
+                raise
+            raise FileReplaced.at(file.path, file.options.ifFileId) from error
+
     async def _finish(self) -> str | None:
         """Send the rest of the content, and finish the plan; return the content hash in the under storage."""
         if self._plan is None and self._choose(self._length_bytes) is WritePlan.SMALL:
@@ -285,17 +296,17 @@ class AsyncFileWriter:
     async def _drop(self, error: BaseException | None = None) -> None:
         self._state = State.CANCELLED
         self._failure = error if isinstance(error, AlluxioError) else None
-        may_be_stored = self._plan is not None and self._plan.may_be_stored
+        self.may_be_stored = self._plan is not None and self._plan.may_be_stored
         if self._plan is not None:
             self._plan.cancel()
         try:
             if self._attempt.file.knows_ids:
-                await self._attempt.context.to_its_end(self._remove(may_be_stored=may_be_stored))
+                await self._attempt.context.to_its_end(self._remove())
         finally:
             self._end()
 
-    async def _remove(self, *, may_be_stored: bool) -> None:
-        self.is_removed = await self._attempt.remove(may_be_stored=may_be_stored)
+    async def _remove(self) -> None:
+        self.is_removed = await self._attempt.remove(may_be_stored=self.may_be_stored)
 
     def _end(self) -> None:
         self._buffer = bytearray()

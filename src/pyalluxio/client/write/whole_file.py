@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client.write import placement
-from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound
 from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
@@ -41,8 +41,25 @@ async def write_whole(
     file    was created with the options `wanted` and is empty
     fill    called once more, with a new writer, each time that a worker was lost or a deferred file refused
 
-    Raises:  the error of the last attempt.
+    Raises:  the error of the last attempt. But if a condition fails after an attempt that may have stored the file,
+             the error of that one: the caller may have lost against itself, and must not repeat its change blindly.
     """
+    doubts: list[AlluxioError] = []
+    try:
+        await _write_until_done(fs, file, fill, wanted, doubts)
+    except (AlreadyExists, FileReplaced):
+        if doubts:
+            raise doubts[0] from None
+        raise
+
+
+async def _write_until_done(
+    fs: Files,
+    file: AsyncFileWriter,
+    fill: Callable[[AsyncFileWriter], Awaitable[object]],
+    wanted: dict[str, Any],
+    doubts: list[AlluxioError],
+) -> None:
     # Each attempt loses at least one more worker, or follows a pause: after a few, something else is wrong.
     retry = Retry(placement.RESTARTS)
     while True:
@@ -73,6 +90,8 @@ async def write_whole(
                 except AlluxioError:
                     # Most likely for the same reason, such as an under storage that is down: report that one.
                     raise error from None
+            if file.may_be_stored:
+                doubts.append(error)
             log.warning("Writing %s again, since a worker failed: %s", file.status.path, error)
             if pause_s and not avoid:
                 await asyncio.sleep(pause_s)

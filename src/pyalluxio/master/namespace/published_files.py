@@ -5,6 +5,7 @@ They are kept in memory, also after their file was deleted. Those that an earlie
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import TypeVar
@@ -12,6 +13,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 FILES_MAX = 10_000
+FREE_FOR_S = 10.0
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -37,6 +39,9 @@ class PublishedFiles:
         self._contents: OrderedDict[int, Content] = OrderedDict()
         self._overwriting: OrderedDict[int, bool] = OrderedDict()  # whether its writer announced its length
         self._remains: OrderedDict[str, Content] = OrderedDict()  # by path
+        self._free_s: OrderedDict[int, float] = OrderedDict()  # when the storage was known to lack its path
+        self._reported: OrderedDict[int, Content] = OrderedDict()  # without those that are only announced
+        self._refused: OrderedDict[int, bool] = OrderedDict()
 
     def overwrite(self, file_id: int, *, has_length: bool = False) -> None:
         """Let a new file replace any object at its path."""
@@ -48,6 +53,28 @@ class PublishedFiles:
     def has_length(self, file_id: int) -> bool:
         """Return whether a file that may overwrite was created with its length."""
         return self._overwriting.get(file_id, False)
+
+    def found_free(self, file_id: int, now_s: float) -> None:
+        """Remember that a new file's path was just found to be free in the storage."""
+        _put(self._free_s, file_id, now_s)
+
+    def was_free(self, file_id: int, now_s: float) -> bool:
+        """Return whether that was so recent that another look would be a waste."""
+        return now_s < self._free_s.get(file_id, -math.inf) + FREE_FOR_S
+
+    def refuse(self, file_id: int) -> None:
+        """Remember that the storage has another program's object at the path of a file."""
+        _put(self._refused, file_id, value=True)
+
+    def is_refused(self, file_id: int) -> bool:
+        return file_id in self._refused
+
+    def is_reported(self, file_id: int, content: Content) -> bool:
+        """Return whether a worker has reported that it stored this content for a file."""
+        return self._reported.get(file_id) == content
+
+    def report(self, file_id: int, content: Content) -> None:
+        _put(self._reported, file_id, content)
 
     def leave(self, path: str, content: Content) -> None:
         """Remember the object that an abandoned file has left at its path."""

@@ -109,6 +109,15 @@ def may_be_stored(context: ReadContext, request: CreateFileRequest) -> bool:
     return not (found.is_complete or is_parent_listed)
 
 
+def has_stored_file(context: ReadContext, request: CreateFileRequest) -> bool:
+    """Return whether the path has a complete file whose content is in the under storage, as far as is known here."""
+    if context.is_done(request.operation_id):
+        return False
+    existing = lookup(context.tx, request.path).inode
+    is_file = existing is not None and not existing.is_directory
+    return existing is not None and is_file and existing.completed and existing.persistence_state == PERSISTED
+
+
 def may_hide_another(context: ReadContext, request: CreateFileRequest) -> bool:
     """Return whether a file that is to be overwritten may hide another program's file, which must not be replaced."""
     if context.is_done(request.operation_id):

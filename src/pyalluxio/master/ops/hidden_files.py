@@ -10,6 +10,7 @@ from pyalluxio.errors import FileAlreadyExists
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.ops import older_version
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.intents import TARGET
 from pyalluxio.path import is_temporary
 
 
@@ -33,7 +34,8 @@ def unfinished_id(inode: Inode, path: str) -> int | None:
     """Return the id of a file that is being written through, else None.
 
     It counts as persisted from the beginning, but the object at its path may be another program's. Only its worker's
-    report shows what was stored for it. At a temporary path there is only its own object.
+    report shows what was stored for it. At a temporary path there is only its own object, or none if
+    it has a target.
     """
     is_written = not inode.is_directory and not inode.completed and inode.persistence_state == PERSISTED
-    return inode.id if is_written and not is_temporary(path) else None
+    return inode.id if is_written and (not is_temporary(path) or TARGET in (inode.xattr or ())) else None

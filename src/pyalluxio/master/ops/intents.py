@@ -50,6 +50,7 @@ _KINDS: dict[str, type[Any]] = {
     "setAttribute": SetAttributeRequest,
     "setAcl": SetAclRequest,
 }
+_OF_FILES = {intents.OLDER_VERSION, intents.PUBLISHED, intents.TARGET}
 _NAMES = {kind: name for name, kind in _KINDS.items()}
 
 
@@ -107,7 +108,7 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
     """Return an operation's entry without changes to intents, so that it can be journaled."""
     if not isinstance(entry, (UpdateInodeEntry, InodeFileEntry, InodeDirectoryEntry)) or not entry.xattr:
         return entry
-    if isinstance(entry, UpdateInodeEntry) and entry.xattr.keys() & {intents.OLDER_VERSION, intents.PUBLISHED}:
+    if isinstance(entry, UpdateInodeEntry) and entry.xattr.keys() & _OF_FILES:
         return entry  # the master's own: `check_names` refuses such a request
     if isinstance(entry, InodeDirectoryEntry) and entry.id == ROOT_INODE_ID:
         return entry  # only `bootstrap` creates the root

@@ -49,6 +49,11 @@ def _mount(context: ReadContext, mount_id: int) -> MountInfo:
     return mount
 
 
+def supports_targets(context: ReadContext) -> bool:
+    """Return whether hidden files may be stored at their targets. Their writers still ask for the rename afterwards."""
+    return context.settings.retry_cache_enabled and features.is_on(context.tx, features.Feature.CONDITIONAL_REPLACE)
+
+
 def file_at(context: ReadContext, path: str, file_id: int | None = None) -> Inode:
     """Return the incomplete file at a path.
 

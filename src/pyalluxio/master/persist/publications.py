@@ -24,7 +24,9 @@ To know that an object is new, the leader also looks at the path before the work
 if the file was created with its length, as the objects of the S3 endpoint are. An announced hash is then journaled
 before the worker publishes instead of afterwards, so the object is recognized even if worker and leader die together.
 Small streams would get much slower in a bucket, so their upload does not wait. If it overtakes the look, its object
-counts as an older one, and is kept.
+counts as an older one, and is kept. There is no look if the creation of the file has just shown that its key is free.
+
+Hidden files in a bucket have a protocol of their own, see `target_writes.py`.
 """
 
 from __future__ import annotations
@@ -58,7 +60,7 @@ class Place(Struct, frozen=True):
     ufs_path: str
 
 
-class _Lease:
+class Lease:
     """A lock on a path while a worker publishes a file there."""
 
     def __init__(self, fence: Fence) -> None:
@@ -95,7 +97,7 @@ class Publications:
 
     def __init__(self, master: FileSystemMaster) -> None:
         self._master = master
-        self._leases: dict[int, _Lease] = {}
+        self._leases: dict[int, Lease] = {}
 
     async def answer(self, mount_id: int, request: publication_pb2.Step) -> publication_pb2.Reply:
         """Handle one request of a worker.
@@ -121,12 +123,13 @@ class Publications:
             if not place.ufs_path:
                 write_through.check_writable(context, place.mount_id)
             unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
-            return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished)
+            knows_targets = write_through.supports_targets(context)
+            return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished, knowsTargets=knows_targets)
 
     async def _begin(self, place: Place, number: int, announced: Content | None) -> None:
         lease = self._leases.get(number)
         if lease is None or not lease.fence.holds():
-            lease = self._leases[number] = _Lease(self._master.pipeline.fence())
+            lease = self._leases[number] = Lease(self._master.pipeline.fence())
             self._master.run_in_background(self._hold(place, number, lease, announced), f"publish-{place.file_id}")
         else:
             lease.renew()
@@ -144,7 +147,7 @@ class Publications:
         found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
         return found is not None and Content(found.length_bytes, found.content_hash or "") in own
 
-    async def _hold(self, place: Place, number: int, lease: _Lease, announced: Content | None) -> None:
+    async def _hold(self, place: Place, number: int, lease: Lease, announced: Content | None) -> None:
         try:
             with self._master.view() as context:
                 path = write_through.path_at(context, place.mount_id, place.ufs_path)
@@ -177,12 +180,13 @@ class Publications:
             if self._leases.get(number) is lease:
                 del self._leases[number]
 
-    async def _look_first(self, place: Place, lease: _Lease, announced: Content) -> Content | None:
+    async def _look_first(self, place: Place, lease: Lease, announced: Content) -> Content | None:
         """Return the object that is at the path before the worker publishes, and journal the announced one."""
         waits = self._master.published.has_length(place.file_id)
         if not waits:
             lease.grant()
-        earlier = await self._content_at(place)
+        is_free = self._master.published.was_free(place.file_id, self._master.clock.monotonic_s())
+        earlier = None if is_free else await content_at(self._master, place)
         if waits and announced.content_hash and announced != earlier:
             await self._record(place, announced.length_bytes, announced.content_hash)
             lease.recorded = announced
@@ -209,6 +213,7 @@ class Publications:
             if lease.granted.done() and lease.fence.holds() and not lease.is_over:
                 if request.HasField("length"):
                     lease.is_reported = True
+                    self._master.published.report(place.file_id, Content(request.length, request.contentHash))
                     if lease.recorded != Content(request.length, request.contentHash):
                         await self._record(place, request.length, request.contentHash)
                 return
@@ -223,7 +228,7 @@ class Publications:
                 None, lambda context: write_through.record_published(context, place.file_id, length_bytes, content_hash)
             )
 
-    async def _end_taken(self, place: Place, lease: _Lease | None) -> None:
+    async def _end_taken(self, place: Place, lease: Lease | None) -> None:
         if lease is not None:
             lease.is_taken = True
             lease.end()
@@ -235,6 +240,7 @@ class Publications:
 
     async def _leave_stored(self, path: str, file_id: int, lock: PathLock | None = None) -> None:
         """Keep another program's object when the file's writer deletes the file next."""
+        self._master.published.refuse(file_id)
         await self._master.write(
             None, lambda context: write_through.leave_stored(context, path, file_id), (path,), lock
         )
@@ -261,18 +267,21 @@ class Publications:
                 return
             content = Content(length_bytes, content_hash)
             if not is_stored:
-                await self._delete_published(place, content, fence)
-            elif await self._content_at(place) == content:
+                await delete_published(self._master, place, content, fence)
+            elif await content_at(self._master, place) == content:
                 log.error("%s was replaced by a late writer of an older file; sync or restore it.", place.ufs_path)
         raise gone
 
-    async def _content_at(self, place: Place) -> Content | None:
-        found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
-        return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
 
-    async def _delete_published(self, place: Place, content: Content, fence: Fence) -> None:
-        """Delete an object that no file claims, unless it was replaced; the caller has locked its path."""
-        if await self._content_at(place) == content:
-            await fence.confirm()
-            await self._master.under_storages.of_mount(place.mount_id).delete_file(place.ufs_path)
-            log.info("Deleted %s, which was published for a file that does not exist.", place.ufs_path)
+async def content_at(master: FileSystemMaster, place: Place) -> Content | None:
+    """Return the file that the under storage has at a place."""
+    found = await master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
+    return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+
+
+async def delete_published(master: FileSystemMaster, place: Place, content: Content, fence: Fence) -> None:
+    """Delete an object that no file claims, unless it was replaced; the caller has locked its path."""
+    if await content_at(master, place) == content:
+        await fence.confirm()
+        await master.under_storages.of_mount(place.mount_id).delete_file(place.ufs_path)
+        log.info("Deleted %s, which was published for a file that does not exist.", place.ufs_path)

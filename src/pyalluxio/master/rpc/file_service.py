@@ -45,6 +45,7 @@ from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.call_ids import call_id
@@ -78,7 +79,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         loads: Loads,
         jobs: JobMaster,
         is_readable: Callable[[int], bool],
+        targets: TargetWrites,
     ) -> None:
+        self._targets = targets
         self._is_readable = is_readable
         self._jobs = jobs
         self._loads = loads
@@ -100,16 +103,21 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         writer = requests.writer_of(request.options, self._condition(call.user, request.options))
         if writer.if_file_id is not None:
             creation.overwrite = True
-        await self._sync(request, creation.path)
+        is_looked_up = False
         if creation.write_type.is_through:
-            await self._load_stored(call.user, creation, requests.metadata_wanted(request.options.commonOptions))
-        elif creation.write_type.is_async and not creation.overwrite:
+            loading = requests.metadata_wanted(request.options.commonOptions)
+            is_looked_up = await self._prepare_through(call.user, creation, loading)
+        else:
+            await self._sync(request, creation.path)
+        if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
         with self._metadata.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
         if creation.overwrite and not is_only_here:
             self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
+            if is_looked_up:  # a file that it overwrites is deleted, or stays at another path than the new one
+                self._master.published.found_free(reply.fileInfo.fileId, self._master.clock.monotonic_s())
             if not creation.write_type.is_through:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
         reply.knowsFileIds = True
@@ -181,18 +189,36 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             block_id = await master.write(user, add, (request.path,))
         return messages.CreateFilePResponse(fileInfo=file_info_message(info), onlyBlockId=block_id)
 
-    async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
-        """Load the under storage's file at the path of a file to be written through, if it may be unknown here.
+    async def _prepare_through(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
+        """Learn what is needed of the path of a file to be written through; return whether a bucket was asked for it.
+
+        A bucket decides when it gets the object. So a known file is replaced without a request, and it is only a reason
+        to refuse a new one if the bucket still has it.
+        """
+        with self._master.view(user) as context:
+            mount_id = context.mounts.mount_of(request.path).mount_id
+            is_known = create_file.has_stored_file(context, request)
+        is_bucket = self._master.under_storages.of_mount(mount_id).is_object_store
+        if is_bucket and is_known:
+            if not request.overwrite:
+                await self._targets.compare(request.path)
+            return not request.overwrite
+        is_current = await self._metadata.access(request.path, wanted, Descendants.NONE)
+        return (is_current or await self._load_stored(user, request, wanted)) and is_bucket
+
+    async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
+        """Load the under storage's file at a path if it may be unknown here; return whether the storage was asked.
 
         Raises:   StorageFailed: the storage does not answer, so the new file could not be stored either.
         """
         with self._master.view(user) as context:
             if not create_file.may_be_stored(context, request):
-                return
+                return False
         try:
             await self._metadata.load_path(request.path, wanted)
         except StorageFailed as error:
             raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
+        return True
 
     async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
         """Return whether the file to overwrite was never stored: another program's file may appear at its path.
@@ -263,7 +289,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             if move is not None and move.replaces_file:
                 self._overwritten.completed(move.new_path)
             self._metadata.absent.forget(wanted.path if move is None else move.new_path)
-        else:
+        elif wanted.file_id is not None and self._targets.target_of(wanted.file_id, wanted.path) is not None:
+            move = requests.rename_request(request.options.nextRename)
+            await self._targets.complete(call.user, wanted, move)
+            self._metadata.absent.forget(move.new_path)
+        elif not await self._targets.complete_in_place(call.user, wanted):
             await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
@@ -274,10 +304,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def rename(self, request: Any, call: Call) -> Any:
         wanted = requests.rename_request(request)
         metadata_wanted = requests.metadata_wanted(request.options.commonOptions)
-        await rename(self._master, self._metadata, call.user, wanted, metadata_wanted)
+        is_heeded = wanted.replaces_file or wanted.completes_file
+        if not (is_heeded and self._master.is_done(wanted.operation_id)):  # by CompleteFile
+            await rename(self._master, self._metadata, call.user, wanted, metadata_wanted)
         if wanted.replaces_file:
             self._overwritten.completed(wanted.new_path)
-        is_heeded = wanted.replaces_file or wanted.completes_file
         return messages.RenamePResponse(replacedFile=True) if is_heeded else messages.RenamePResponse()
 
     async def remove(self, request: Any, call: Call) -> Any:
@@ -290,11 +321,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
         if wanted.alluxio_only:
             self._metadata.dropping(wanted.path)
-        else:
+        elif file_id is None:
             loading = requests.metadata_wanted(request.options.commonOptions)
             descendants = Descendants.ALL if wanted.recursive else Descendants.ONE
             await self._metadata.access_existing(wanted.path, loading, descendants)
             await self._keep_stored_version(call.user, wanted)
+        left = None if file_id is None else self._targets.left_by(file_id, wanted.path)
         if wanted.is_key:
             with self._master.view(call.user) as context:
                 wanted.is_key = features.is_on(context.tx, features.Feature.DELETED_KEYS)
@@ -302,6 +334,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await empty_prefixes.delete_key(self._master, call.user, wanted)
         else:
             await self._master.change(call.user, wanted)
+        if left is not None:  # the loser of a race reads the winner's file next
+            await self._targets.compare(left)
         return messages.DeletePResponse()
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:

@@ -13,6 +13,7 @@ from pyalluxio.master.ops import get_status, live_writers
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
+from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc.file_messages import file_info_message
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.local.local import LocalUfs
@@ -33,10 +34,13 @@ JUDGED_AT_ONCE = 500
 class FileSystemMasterWorkerService:
     """Pinned files, mounts and statuses for workers, and files to persist for those that can."""
 
-    def __init__(self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles) -> None:
+    def __init__(
+        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, targets: TargetWrites
+    ) -> None:
         self._master = master
         self._persistence = persistence
         self._pins = pins
+        self._targets = targets
         self._publications = Publications(master)
 
     def get_pinned_file_ids(self, request: Any, call: Call) -> Any:
@@ -87,7 +91,8 @@ class FileSystemMasterWorkerService:
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
         if request.options.HasField("publication"):
-            reply = await self._publications.answer(request.mountId, request.options.publication)
+            step = request.options.publication
+            reply = await (self._targets if step.targetUfsPath else self._publications).answer(request.mountId, step)
             return messages.GetUfsInfoPResponse(publication=reply)
         with self._master.view(call.user) as context:
             mount = context.mounts.by_id(request.mountId)

@@ -27,6 +27,8 @@ SUPERUSER_MOUNTS = f"{FOLDER}.superuser-mounts"
 OLDER_VERSION = "pyalluxio.older-version"
 # Length and hash of what a worker has stored for a file that is not complete yet.
 PUBLISHED = "pyalluxio.published"
+# Set on hidden files: the name under which a bucket gets their object (`ops/target_write.py`).
+TARGET = f"{PUBLISHED}.target"
 OWN_PREFIXES = (PREFIX, REMOVAL_PREFIX, RESTORING, FOLDER, OLDER_VERSION, PUBLISHED)
 NUMBER_BITS = 63
 

@@ -29,7 +29,7 @@ from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block
-from pyalluxio.worker.ufs.publishing import AskMaster, Publisher
+from pyalluxio.worker.ufs.publishing import AskMaster, Publisher, target_of
 from pyalluxio.worker.ufs.ufs_file import UfsFile
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
@@ -153,7 +153,7 @@ class WriteStreams:
             file_id = options.file_id if options.HasField("file_id") else None
             publication = None
             if self._publisher is not None:
-                publication = await self._publisher.begin(options.mount_id, path, file_id)
+                publication = await self._publisher.begin(options.mount_id, path, file_id, target_of(options, mount))
             return UfsFile(mount, path, options, self._metrics, publication, BlockSource(self._blocks))
         if not command.HasField("id"):
             raise InvalidArgument("WriteBlock has no block; set the command's id.")

@@ -17,14 +17,16 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError, AlreadyExists
-from pyalluxio.ufs import ABSENT, Condition
+from pyalluxio.errors import AlluxioError, AlreadyExists, UfsError
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
+from pyalluxio.worker.ufs.ufs_mounts import Mount
 
 # Several times within the master's timeout for a silent worker.
 RENEW_S = 1.5
 NUMBER_BITS = 63
+FENCES_MAX = 3
 
 # Sends a GetUfsInfo request to the leading master, through fail-overs.
 AskMaster = Callable[[Any], Awaitable[Any]]
@@ -34,17 +36,40 @@ class Published(Struct):
     """The published file: None until it has its final name.
 
     condition  what must be at its path
+    is_fence   the writer has not asked for that condition; see `Publication.close`
     """
 
     condition: Condition | None = None
+    is_fence: bool = False
     length_bytes: int | None = None
     content_hash: str | None = None
 
 
-class Publication:
-    """One file that is being written."""
+class Target(Struct, frozen=True):
+    """The path to which a hidden file is renamed when it is complete, and the condition of that."""
 
-    def __init__(self, ask_master: AskMaster, mount_id: int, ufs_path: str, file_id: int, unfinished_path: str) -> None:
+    ufs_path: str
+    only_new: bool = False
+    if_file_id: int | None = None
+
+
+class Publication:
+    """One file that is being written.
+
+    stored_path  the path that gets its content: its own, or that of its target
+    """
+
+    def __init__(
+        self,
+        ask_master: AskMaster,
+        mount_id: int,
+        ufs_path: str,
+        file_id: int,
+        unfinished_path: str,
+        target: Target | None = None,
+    ) -> None:
+        self.stored_path = ufs_path if target is None else target.ufs_path
+        self._target = target
         self.unfinished_path = unfinished_path
         self._ask_master = ask_master
         self._mount_id = mount_id
@@ -61,11 +86,10 @@ class Publication:
         Raises:   NotFound: the file is no longer at its path, and the published one was deleted again.
         """
         begin = partial(self._step, publication_pb2.BEGIN, length=length_bytes, contentHash=expected_hash)
-        renewing = asyncio.create_task(self._renew(begin), name="renew-publication")
+        renewing = asyncio.create_task(self._renew(partial(begin, isRenewal=True)), name="renew-publication")
         published = Published()
         try:
-            begun = await begin()
-            published.condition = ABSENT if begun is not None and begun.onlyNew else None
+            published.condition, published.is_fence = _condition_of(await begin())
             yield published
         except BaseException as error:
             renewing.cancel()
@@ -74,6 +98,25 @@ class Publication:
             raise
         renewing.cancel()
         await self._end(published)
+
+    async def close(self, writer: UfsWriter, published: Published) -> str | None:
+        """Publish the file within `agreed`; return its content hash.
+
+        A fence fails if another program has changed the path, or if the lease has ended and another writer of the
+        cluster has. In the second case the master answers a new BEGIN with another condition, or refuses it.
+        """
+        condition, is_fence = published.condition, published.is_fence
+        for _ in range(FENCES_MAX):
+            try:
+                return await writer.close(condition=condition)
+            except ConditionFailed:
+                if not is_fence:
+                    raise
+            failed = condition
+            condition, is_fence = _condition_of(await self._step(publication_pb2.BEGIN))
+            if is_fence and condition == failed:
+                return await writer.close()
+        raise UfsError(f"{self.stored_path} was not stored: other writers kept replacing it. Try again.")
 
     async def _end(self, published: Published, **more: Any) -> None:
         await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash, **more)
@@ -85,6 +128,8 @@ class Publication:
                 await begin()
 
     async def _step(self, kind: Any, **more: Any) -> Any | None:
+        if (target := self._target) is not None:
+            more |= {"targetUfsPath": target.ufs_path, "onlyNew": target.only_new, "ifFileId": target.if_file_id}
         options = publication_pb2.Step(
             kind=kind, ufsPath=self._ufs_path, fileId=self._file_id, number=self._number, **more
         )
@@ -98,29 +143,50 @@ class Publisher:
         self._ask_master = ask_master
         # By mount id, the parts of the path before and after the file's id.
         self._unfinished: dict[int, tuple[str, str]] = {}
+        self._knows_targets = False  # once true, it is true of all later leaders
 
-    async def begin(self, mount_id: int, ufs_path: str, file_id: int | None) -> Publication | None:
+    async def begin(
+        self, mount_id: int, ufs_path: str, file_id: int | None, target: Target | None = None
+    ) -> Publication | None:
         """Return the publication of a file at a path; None if the master leaves publishing to the worker.
 
         file_id  the file id from the client; official ones send none, and the master is asked each time
+        target   of a hidden file in a bucket; its object is stored there if the master supports that
 
         Raises:   NotFound: the file no longer exists.
         """
         known = self._unfinished.get(mount_id)
-        if file_id is not None and known is not None:
-            return Publication(self._ask_master, mount_id, ufs_path, file_id, f"{known[0]}{file_id}{known[1]}")
+        if file_id is not None and known is not None and (target is None or self._knows_targets):
+            return Publication(self._ask_master, mount_id, ufs_path, file_id, f"{known[0]}{file_id}{known[1]}", target)
         step = publication_pb2.Step(kind=publication_pb2.ASK, ufsPath=ufs_path, fileId=file_id)
         found = await _send(self._ask_master, mount_id, step)
         if found is None:
             return None
         folder, slash, name = found.unfinishedUfsPath.rpartition("/")
         self._unfinished[mount_id] = (folder + slash, name.removeprefix(str(found.fileId)))
-        return Publication(self._ask_master, mount_id, ufs_path, found.fileId, found.unfinishedUfsPath)
+        self._knows_targets = found.knowsTargets
+        target = target if found.knowsTargets else None
+        return Publication(self._ask_master, mount_id, ufs_path, found.fileId, found.unfinishedUfsPath, target)
 
     async def unfinished_path(self, mount_id: int, inode_id: int) -> str:
         """Return a path for content that has no file yet; the leader removes what is left there after the inode."""
         found = await _send(self._ask_master, mount_id, publication_pb2.Step(kind=publication_pb2.ASK, fileId=inode_id))
         return "" if found is None else str(found.unfinishedUfsPath)
+
+
+def target_of(options: Any, mount: Mount) -> Target | None:
+    """Return the target in a client's `CreateUfsFileOptions`. Outside of buckets a rename is cheap, and is kept."""
+    if not (options.target_ufs_path and mount.ufs.is_object_store):
+        return None
+    if_file_id = options.if_file_id if options.HasField("if_file_id") else None
+    return Target(mount.path_below(options.target_ufs_path), options.only_new, if_file_id)
+
+
+def _condition_of(begun: Any | None) -> tuple[Condition | None, bool]:
+    """Return the condition in the reply to BEGIN, and whether it is a fence."""
+    if begun is None:
+        return None, False
+    return ABSENT if begun.onlyNew else Condition(begun.ifHash) if begun.ifHash else None, begun.isFence
 
 
 async def _send(ask_master: AskMaster, mount_id: int, publication: Any) -> Any | None:

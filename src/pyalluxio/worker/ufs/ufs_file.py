@@ -6,7 +6,7 @@ import asyncio
 from typing import Any
 
 from pyalluxio.errors import AlreadyExists
-from pyalluxio.ufs import Condition, CreateOptions, UfsWriter
+from pyalluxio.ufs import CreateOptions, UfsWriter
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -28,7 +28,7 @@ class UfsFile:
     ) -> None:
         """publication  the publication at the master; None if the master leaves it to the worker"""
         self._mount = mount
-        self._path = path
+        self._path = path if publication is None else publication.stored_path
         self._options = options
         self._publication = publication
         self._source = source
@@ -100,19 +100,21 @@ class UfsFile:
         return content_hash if self._mount.ufs.is_object_store else None
 
     async def _publish_agreed(self, published: Published) -> None:
-        published.content_hash = await self._publish(published.condition)
+        published.content_hash = await self._publish(published)
         published.length_bytes = self.position
 
-    async def _publish(self, condition: Condition | None = None) -> str | None:
+    async def _publish(self, published: Published | None = None) -> str | None:
         writer, self._writer = self._writer, None
         assert writer is not None, "published once"
         try:
-            return await writer.close(condition=condition)
+            if self._publication is None or published is None:
+                return await writer.close()
+            return await self._publication.close(writer, published)
         except AlreadyExists as error:
             await writer.abort()
             raise AlreadyExists(
-                f"{self._path} already exists: another program has stored it, and it is not replaced. Sync the "
-                "metadata of that path, or write with `overwrite`."
+                f"{self._path} already exists: another program has stored it, and it is not replaced. Choose another "
+                "name, or write with `overwrite`."
             ) from error
         except BaseException:
             await writer.abort()
