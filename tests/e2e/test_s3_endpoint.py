@@ -198,8 +198,10 @@ def test_only_one_conditional_put_wins(endpoint: Proxy, s3: Any, bucket: str) ->
     with ThreadPoolExecutor(8) as pool:
         won = list(pool.map(put, range(8)))
     assert sum(won) == 1 and content(s3, bucket, "log/1.json") == b"%d" % won.index(True)
-    with refused("NotImplemented"):
+    with refused("PreconditionFailed"):
         s3.put_object(Bucket=bucket, Key="log/1.json", Body=b"", IfMatch=etag(b""))
+    s3.put_object(Bucket=bucket, Key="log/1.json", Body=b"next", IfMatch=etag(b"%d" % won.index(True)))
+    assert content(s3, bucket, "log/1.json") == b"next"
 
 
 def test_readers_get_whole_versions_while_writers_race(endpoint: Proxy, bucket: str) -> None:

@@ -23,7 +23,7 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
-from pyalluxio.proxy.s3 import attributes, documents, writing
+from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
 from pyalluxio.proxy.s3.attributes import ETAG, UPLOAD_ID
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.proxy.s3.uploads import PARTS_MAX, SameWorker, Upload, Uploads
@@ -47,7 +47,7 @@ async def complete(request: Request) -> None:
             async with request.users.client() as own:
                 await Uploads(own).get(upload_id, address, request.user)
         raise
-    writing.is_only_new(request)
+    conditions.of_write(request.exchange.headers)
 
     async def work() -> str:
         async with request.users.client() as own:

@@ -33,6 +33,17 @@ def verdict(headers: Mapping[str, str], etag: str, modified_ms: int, prefix: str
     return Verdict.NOT_MODIFIED if since_s is not None and modified_s <= since_s else Verdict.GO_ON
 
 
+def of_write(headers: Mapping[str, str]) -> tuple[bool, str | None]:
+    """Return whether an existing object must stay, and the `If-Match` that it must meet to be replaced.
+
+    Raises:  Refusal: a condition that S3 does not have.
+    """
+    only_new, if_match = "if-none-match" in headers, headers.get("if-match")
+    if only_new and (if_match is not None or headers["if-none-match"].strip('"') != "*"):
+        raise Refusal("NotImplemented", "A write has one condition: send either If-None-Match: * or If-Match.")
+    return only_new, if_match
+
+
 def failure(etag: str) -> Refusal:
     """Return the error for a condition that is not met."""
     return Refusal("PreconditionFailed", f'A condition of the request is not met; the object has the ETag "{etag}".')

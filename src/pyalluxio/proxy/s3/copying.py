@@ -33,8 +33,11 @@ async def copy(request: Request) -> None:
     is_itself = source.path == address.new_path and source.is_directory == address.is_folder
     if is_itself and not (replaces_metadata or replaces_tags):
         raise Refusal("InvalidRequest", "An object is copied onto itself only with x-amz-metadata-directive: REPLACE.")
-    if is_itself and writing.is_only_new(request):
+    only_new, if_match = conditions.of_write(headers)
+    if is_itself and only_new:
         raise conditions.failure(attributes.etag_of(source))
+    if is_itself and if_match is not None:
+        await writing.matching_object(request, if_match)
     length = 0 if source.is_directory else source.length
     if address.is_folder and length:
         raise Refusal("InvalidArgument", "A key that ends with a slash is a folder here, and has no content.")

@@ -10,15 +10,17 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.client.copy.file_copy import Source
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import AlreadyExists, DirectoryExists, NotDirectory, NotFound
+from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDirectory, NotFound
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, folders
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.ufs import fingerprint
 
 log = logging.getLogger(__name__)
 
@@ -93,7 +95,7 @@ async def write_object(
 
     Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.
     """
-    path, only_new = request.address.new_path, is_only_new(request)
+    path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length}
     with suppress(NotFound, NotDirectory):
@@ -108,6 +110,9 @@ async def write_object(
 
     async with folders.pruned_after_failure(request, path):
         for _ in range(ATTEMPTS_MAX):
+            if if_match is not None:
+                old = await matching_object(request, if_match)
+                options |= {"if_file_id": old.file_id, "mode": old.mode}
             try:
                 writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
                 await complete_file(request.fs, writer, fill_once, options, is_repeatable=is_repeatable)
@@ -115,12 +120,14 @@ async def write_object(
             except DirectoryExists:
                 if not await _removed_empty_folder(request, path):
                     raise _is_folder(request) from None
-            except (AlreadyExists, NotFound) as error:
+            except (AlreadyExists, FileReplaced, NotFound) as error:
                 if only_new and isinstance(error, AlreadyExists):
                     raise await _exists(request, path) from None
                 log.info("Another client or a fail-over has interrupted the writing of %s: %s", path, error)
             if was_filled and not is_repeatable:
                 break
+        if if_match is not None:
+            await matching_object(request, if_match)
         with suppress(NotFound, NotDirectory):  # another program may have made a folder in the under storage
             if (await request.fs.get_status(path, sync_interval_ms=0)).is_directory:
                 raise _is_folder(request)
@@ -144,17 +151,42 @@ async def complete_file(
             await fill_new(writer)
 
 
-def is_only_new(request: Request) -> bool:
-    """Return whether an existing object must stay. Raises Refusal: a condition that cannot be kept."""
-    headers = request.exchange.headers
-    if "if-match" in headers or headers.get("if-none-match", "*").strip('"') != "*":
-        raise Refusal("NotImplemented", "The only condition for writing is If-None-Match: *. Leave others out.")
-    return "if-none-match" in headers
+async def matching_object(request: Request, if_match: str) -> FileInfo:
+    """Return the request's object if it has one of these ETags. Raises Refusal.
+
+    The client may have the ETag from the bucket, and of a version that is not known here yet. So only the bucket's word
+    refuses a request. A match may be out of date as well, which the bucket finds when it gets the new object.
+    """
+    address = request.address
+    for sync_interval_ms in (None, 0):
+        try:
+            found = await request.fs.get_status(address.path, sync_interval_ms=sync_interval_ms)
+        except (NotFound, NotDirectory):
+            refusal = _no_object(request)
+            continue
+        stored = fingerprint.parse(found.ufs_fingerprint)
+        etags = (attributes.etag_of(found), None if stored is None else stored.content_hash)
+        if found.is_directory != address.is_folder:
+            refusal = _no_object(request)
+        elif not (found.is_directory or found.is_completed):
+            refusal = _being_written(address.path)
+        elif any(etag is not None and conditions.matches(if_match, etag) for etag in etags):
+            return found
+        else:
+            refusal = conditions.failure(attributes.etag_of(found))
+    raise refusal
+
+
+def _no_object(request: Request) -> Refusal:
+    return Refusal("NoSuchKey", f'There is no object "{request.address.key}" that If-Match could name.')
 
 
 async def write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
     """Create the directory of a key that ends with a slash, or make an existing one an object."""
-    fs, path, only_new = request.fs, request.address.new_path, is_only_new(request)
+    fs, path = request.fs, request.address.new_path
+    only_new, if_match = conditions.of_write(request.exchange.headers)
+    if if_match is not None:
+        await matching_object(request, if_match)
     xattr = {**xattr, FOLDER: WRITTEN}
 
     async def create() -> None:
@@ -190,6 +222,10 @@ async def _exists(request: Request, path: str) -> Refusal:
         return _is_folder(request)
     if found is not None and found.is_completed:
         return conditions.failure(attributes.etag_of(found))
+    return _being_written(path)
+
+
+def _being_written(path: str) -> Refusal:
     return Refusal(
         "ConditionalRequestConflict", f'Another client is writing "{path}": try again, or delete it if that one died.'
     )
