@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,8 @@ from pyalluxio.passwords import without_passwords
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
     from pyalluxio.client.file_system import AsyncFileSystem
+
+_BUCKETS = ("s3://", "s3a://", "gs://")
 
 
 def mount_options(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -40,11 +43,28 @@ def properties_of(texts: Sequence[str]) -> dict[str, str]:
     return properties
 
 
+def path_of_bucket(uri: str) -> str:
+    """Return the directory that the S3 endpoint serves by the name of a bucket. Raises InvalidArgument."""
+    bucket, _, folder = uri.partition("://")[2].rstrip("/").partition("/")
+    if folder:
+        raise InvalidArgument(
+            f"{without_passwords(uri)} is a part of a bucket, and the S3 endpoint would store the other keys of that "
+            "bucket elsewhere. Mount the whole bucket, or name a path: alluxio fs mount PATH URI."
+        )
+    if bucket == "api" or not re.fullmatch(r"\w[\w.-]*", bucket):
+        raise InvalidArgument(
+            f"The S3 endpoint cannot serve {without_passwords(uri)} by that name: name a path, as in "
+            "alluxio fs mount PATH URI."
+        )
+    return f"/{bucket}"
+
+
 @fs_command(
     "mount",
     """alluxio fs mount
     alluxio fs mount /mnt/logs /var/log
-    alluxio fs mount --readonly --shared /mnt/models /srv/models""",
+    alluxio fs mount --readonly --shared /mnt/models /srv/models
+    alluxio fs mount --shared s3://my-bucket""",
 )
 @mount_options
 @click.option("--remount", is_flag=True, help="Replace a mount that is there already.")
@@ -60,7 +80,12 @@ def mount(
     remount: bool,
     form: str,
 ) -> int:
-    """Mount a folder of an under storage: PATH UFS-URI. Without arguments, list all mounts."""
+    """Mount a folder of an under storage: PATH UFS-URI. Without arguments, list all mounts.
+
+    A bucket without PATH is mounted at /BUCKET, where the S3 endpoint serves it by its own name.
+    """
+    if len(words) == 1 and words[0].lower().startswith(_BUCKETS):
+        words = (path_of_bucket(words[0]), words[0])
     if len(words) not in (0, 2):
         raise click.UsageError(f"Command mount takes 0 or 2 arguments, not {len(words)}")
     if words and form != TEXT:

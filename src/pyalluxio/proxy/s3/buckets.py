@@ -67,7 +67,9 @@ async def create(request: Request) -> None:
         await request.fs.create_directory(path, write_type=request.settings.write_type)
     except AlreadyExists:
         found = await request.fs.get_status(path)
-        if not found.is_directory or found.owner != request.user:
+        if found.is_mount_point:  # programs create their bucket before they write; its owner is the storage's
+            await request.fs.check_access(path, "r--")
+        elif not found.is_directory or found.owner != request.user:
             kind = "directory" if found.is_directory else "file"
             raise Refusal(
                 "BucketAlreadyExists", f'"{path}" is a {kind} of {found.owner}: choose another name.'

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
@@ -51,10 +52,13 @@ async def _create_parents(request: Request, path: str) -> None:
     top, missing, above = request.address.bucket_path, [], None
     while (path := paths.parent(path)) != top and (above := await _known(request, path)) is None:
         missing.append(path)
-    is_in_bucket = is_bucket((above or await request.bucket()).ufs_path)
+    above = above or await request.bucket()
+    is_in_bucket = is_bucket(above.ufs_path)
     options: dict[str, Any] = {"write_type": request.settings.write_type}
     if is_in_bucket:
         options = {"write_type": "MUST_CACHE", "sync_interval_ms": -1}
+        if above.mode & stat.S_IWOTH:  # whoever writes the first key with a prefix must not lock out the other users
+            options["mode"] = 0o777
     for each in reversed(missing):
         if is_in_bucket or await request.status(each) is None:
             with suppress(AlreadyExists):
