@@ -23,6 +23,7 @@ from pyalluxio.fuse import links
 from pyalluxio.fuse.content import FILE_BYTES_MAX
 from pyalluxio.fuse.listing import PAGE_ENTRIES
 from pyalluxio.proxy.s3 import attributes as s3_attributes
+from pyalluxio.ufs.attributes import OF_OBJECT
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster
@@ -572,7 +573,7 @@ def test_changes_to_an_old_version_do_not_undo_another_client(place: Place, fs: 
 
 def test_a_new_version_keeps_the_metadata_of_an_object(place: Place, fs: FileSystem) -> None:
     """The old ETag would make clients of the S3 endpoint keep the old content."""
-    kept = dict.fromkeys((s3_attributes.CONTENT_TYPE, s3_attributes.HEADERS, s3_attributes.TAGS), b"kept")
+    kept = dict.fromkeys(OF_OBJECT, b"kept")
     fs.write_bytes(f"{place.path}/object", b"old", xattr={**kept, s3_attributes.ETAG: b"old"})
     with (place.plain / "object").open("ab") as file:
         file.write(b"+")

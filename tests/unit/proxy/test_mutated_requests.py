@@ -21,6 +21,7 @@ from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, completing, conditions, documents
 from pyalluxio.proxy.s3.settings import Settings
+from pyalluxio.ufs.attributes import tags_of
 from tests.mutation import mutants
 from tests.unit.proxy.test_signatures import CHUNKS, content_of
 
@@ -97,7 +98,7 @@ def read_parts(body: bytes) -> None:
 
 def read_tags(body: bytes) -> None:
     tags = attributes.tags_in(body)
-    assert list(attributes.tags_of(attributes.of_tags(tags, 10, Settings()))) == sorted(tags)
+    assert list(tags_of(attributes.of_tags(tags, 10, Settings())).items()) == sorted(tags)
 
 
 PART = b"<Part><PartNumber>%d</PartNumber><ETag>&quot;0123456789abcdef0123456789abcdef&quot;</ETag></Part>"

@@ -138,6 +138,7 @@ class Attempt:
             group=status.group,
             mode=status.mode,
             file_id=status.file_id,
+            xattr=self.file.options.xattr,
         )
         if self._names_target:
             options, created_with = command.create_ufs_file_options, self.file.options

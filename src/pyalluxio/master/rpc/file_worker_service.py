@@ -16,6 +16,7 @@ from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc.file_messages import file_info_message
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs.attributes import of_object
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.nested_mounts import text_of
 from pyalluxio.wire.gen import common_pb2
@@ -140,7 +141,12 @@ class FileSystemMasterWorkerService:
 def _persist_file(order: Order) -> Any:
     inode = order.inode
     info = messages.FileInfo(
-        mountId=order.mount_id, length=inode.length_bytes, owner=inode.owner, group=inode.group, mode=inode.mode
+        mountId=order.mount_id,
+        length=inode.length_bytes,
+        owner=inode.owner,
+        group=inode.group,
+        mode=inode.mode,
+        xattr=of_object(inode.xattr),
     )
     return messages.PersistFile(
         fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path, fileInfo=info

@@ -1,4 +1,7 @@
-"""What S3 knows about an object beyond a file, kept in extended attributes; pure. The first four are those of 2.9."""
+"""What S3 knows about an object beyond a file, kept in extended attributes; pure.
+
+The ETag and the id of the upload have the names of 2.9. Those that go into a bucket are in `ufs/attributes.py`.
+"""
 
 from __future__ import annotations
 
@@ -12,35 +15,31 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import documents
 from pyalluxio.proxy.s3.settings import Settings
+from pyalluxio.ufs import attributes as stored
+from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, KEPT_HEADERS, TAGS, USER_PREFIX
+from pyalluxio.ufs.attributes import WRITTEN as AS_WRITTEN
 
 ETAG = "s3_etag"
-CONTENT_TYPE = "s3_content_type"
-TAGS = "s3_tags"  # the document <Tagging>
 UPLOAD_ID = "s3_uploads_mulitpartupload_id"
-HEADERS = "s3_headers"  # JSON: user metadata, Cache-Control and the like
 # Of a directory: it was written as an object, or exists only for the keys below it.
 FOLDER, WRITTEN, IMPLIED = "s3_folder", b"written", b"implied"
 
 ETAG_OF_NOTHING = hashlib.md5(usedforsecurity=False).hexdigest()
 DEFAULT_TYPE = "application/octet-stream"
-KEPT_HEADERS = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 KEPT_BYTES_MAX = 8 << 10
-USER_PREFIX = "x-amz-meta-"
 OBJECT_TAGS_MAX, BUCKET_TAGS_MAX, TAG_KEY_MAX, TAG_VALUE_MAX = 10, 50, 128, 256
 TAGS_BYTES_MAX = 64 << 10
 _ETAG = re.compile(rb'"?([0-9a-fA-F]{32}(?:-\d{1,5})?)"?')
-_HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
-_HEADER_VALUE = re.compile("[\t -~\x80-\xff]*")
 
 Tags = Sequence[tuple[str, str]]
 
 
-def etag(stored: bytes, file_id: int, length: int) -> str:
+def etag(value: bytes, file_id: int, length: int) -> str:
     """Return the ETag of a file, without quotes.
 
     One that was not written through S3 gets a made-up one, with a suffix, so that clients do not take it for an MD5.
     """
-    found = _ETAG.fullmatch(stored)
+    found = _ETAG.fullmatch(value)
     return found[1].decode() if found else f"{file_id:016x}{max(0, length):016x}-1"
 
 
@@ -72,38 +71,19 @@ def of_request(headers: Mapping[str, str], settings: Settings) -> dict[str, byte
     if (size := len(content_type) + sum(map(len, standard.values()))) > KEPT_BYTES_MAX:
         raise Refusal("MetadataTooLarge", f"The headers to store have {size} bytes, and may have {KEPT_BYTES_MAX}.")
     kept |= {name: value for name, value in standard.items() if value}
-    return {CONTENT_TYPE: content_type.encode("latin-1"), HEADERS: json.dumps(kept).encode() if kept else b""}
+    return {
+        CONTENT_TYPE: content_type.encode("latin-1"),
+        HEADERS: json.dumps(kept).encode() if kept else b"",
+        AS_OF: AS_WRITTEN,
+    }
 
 
 def headers_of(xattr: Mapping[str, bytes]) -> dict[str, str]:
-    """Return the headers that were stored. Any client may have set these attributes, so invalid ones are left out."""
-    found: dict[str, str] = {}
-    try:
-        stored = json.loads(xattr[HEADERS]) if xattr.get(HEADERS) else {}
-    except (ValueError, RecursionError):
-        stored = {}
-    for name, value in stored.items() if isinstance(stored, dict) else ():
-        is_kept = name in KEPT_HEADERS or (name.startswith(USER_PREFIX) and _HEADER_NAME.fullmatch(name))
-        if is_kept and isinstance(value, str) and is_header_value(value):
-            found[name] = value
-    content_type = xattr.get(CONTENT_TYPE, b"").decode("latin-1")
-    found["content-type"] = content_type if content_type and is_header_value(content_type) else DEFAULT_TYPE
-    if count := len(tags_of(xattr)):
+    """Return the headers of a response for the stored attributes."""
+    found = {"content-type": DEFAULT_TYPE} | stored.headers_of(xattr)
+    if count := len(stored.tags_of(xattr)):
         found["x-amz-tagging-count"] = str(count)
     return found
-
-
-def is_header_value(text: str) -> bool:
-    """Return whether a text stays one value in a response."""
-    return _HEADER_VALUE.fullmatch(text) is not None
-
-
-def tags_of(xattr: Mapping[str, bytes]) -> Tags:
-    """Return the stored tags."""
-    try:
-        return tags_in(xattr[TAGS]) if xattr.get(TAGS) else ()
-    except Refusal:
-        return ()
 
 
 def tags_in(document: bytes) -> Tags:
@@ -129,16 +109,10 @@ def of_tags(tags: Tags, count_max: int, settings: Settings) -> dict[str, bytes]:
             f"Up to {count_max} tags are allowed, with keys of up to {TAG_KEY_MAX} characters and values of up to "
             f"{TAG_VALUE_MAX}; there are {len(tags)}, and the longest value has {max(len(v) for _, v in tags)}.",
         )
-    document = documents.group("Tagging", tag_set(tags)).encode() if tags else b""
+    document = stored.tagging(dict(tags))
     if len(document) > TAGS_BYTES_MAX:
         raise Refusal("InvalidTag", f"The tags have {len(document)} bytes, and may have {TAGS_BYTES_MAX}.")
     return {TAGS: document}
-
-
-def tag_set(tags: Tags) -> str:
-    """Return the element <TagSet>."""
-    each = (documents.group("Tag", documents.fields(Key=key, Value=value)) for key, value in sorted(tags))
-    return documents.group("TagSet", *each)
 
 
 def filled(xattr: Mapping[str, bytes]) -> dict[str, bytes]:

@@ -13,19 +13,21 @@ from pyalluxio.proxy.exchange import form_decoded
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
-from pyalluxio.proxy.s3.attributes import CONTENT_TYPE, ETAG, HEADERS, TAGS
+from pyalluxio.proxy.s3.attributes import ETAG
 from pyalluxio.proxy.s3.conditions import Verdict
 from pyalluxio.proxy.s3.names import Address
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.ufs.attributes import OF_OBJECT, as_written
+from pyalluxio.ufs.registry import is_bucket
 
 SOURCE = "x-amz-copy-source"
 
 
 async def copy(request: Request) -> None:
-    """Copy an object; onto itself, only its metadata changes."""
+    """Copy an object; onto itself, only its metadata changes, for which a bucket needs a new version."""
     headers, settings, address = request.exchange.headers, request.settings, request.address
-    source = await source_of(request)
-    xattr = {name: source.xattr.get(name, b"") for name in (CONTENT_TYPE, HEADERS, TAGS)}
+    source = await source_of(request, described=True)
+    xattr = dict.fromkeys(OF_OBJECT, b"") | as_written(source.xattr)
     if replaces_metadata := _replaces(headers, "x-amz-metadata-directive"):
         xattr |= attributes.of_request(headers, settings)
     if replaces_tags := _replaces(headers, "x-amz-tagging-directive"):
@@ -47,12 +49,12 @@ async def copy(request: Request) -> None:
         if address.is_folder:
             etag = attributes.ETAG_OF_NOTHING
             await writing.write_folder(request, xattr)
-        elif is_itself:
+        elif is_itself and not is_bucket(source.ufs_path):
             await request.fs.set_attribute(source.path, xattr=xattr)
         else:
             # An ETag without a suffix is the MD5, and need not be computed again.
             fill = CopyFill(request, source, 0, length, xattr if "-" in etag else {**xattr, ETAG: etag.encode()})
-            await writing.write_object(request, fill, length, is_repeatable=True)
+            await writing.write_object(request, fill, length, xattr, is_repeatable=True)
             etag = fill.etag
         return result(etag, await request.status(address.path) or source)
 
@@ -74,7 +76,7 @@ class CopyFill:
             raise Refusal("ServiceUnavailable", f"A file was deleted during the copy: try again. {error}") from None
 
 
-async def source_of(request: Request) -> FileInfo:
+async def source_of(request: Request, *, described: bool = False) -> FileInfo:
     """Return the object to copy from, if its conditions are met. Raises Refusal."""
     headers = request.exchange.headers
     await _require_no_body(request)
@@ -84,7 +86,7 @@ async def source_of(request: Request) -> FileInfo:
         raise Refusal("InvalidArgument", f"Invalid {SOURCE}: {text[:80]!r}. Write BUCKET/KEY, encoded as in a URL.")
     if query not in ("", "versionId=null"):
         raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
-    source = await request.object(address)
+    source = await request.object(address, described=described, with_tags=described)
     etag = attributes.etag_of(source)
     if conditions.verdict(headers, etag, source.last_modification_time_ms, f"{SOURCE}-") is not Verdict.GO_ON:
         raise conditions.failure(etag)

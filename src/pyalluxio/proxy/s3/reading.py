@@ -12,6 +12,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents
 from pyalluxio.proxy.s3.conditions import Verdict
 from pyalluxio.proxy.s3.request import Request
+from pyalluxio.ufs.attributes import KEPT_HEADERS, is_header_value
 
 ATTEMPTS_MAX = 5
 
@@ -20,7 +21,7 @@ async def get(request: Request) -> None:
     """Send an object or a range of it. If it is replaced before the first byte, the new one is sent."""
     for attempts_left in reversed(range(ATTEMPTS_MAX)):
         try:
-            await _send(request, await request.object())
+            await _send(request, await request.object(described=True))
             return
         except (FileReplaced, FileIncomplete, IsDirectory, NotFound):
             if request.exchange.has_answered or not attempts_left:
@@ -70,9 +71,9 @@ def _only_part(request: Request, length: int) -> tuple[int, int] | None:
 def _overrides(query: Mapping[str, str]) -> dict[str, str]:
     """Return the headers that the parameters `response-…` ask for. Raises Refusal."""
     found = {}
-    for name in ("content-type", *attributes.KEPT_HEADERS) if query else ():
+    for name in ("content-type", *KEPT_HEADERS) if query else ():
         if (text := query.get(f"response-{name}")) is not None:
             found[name] = text.encode("utf-8", "surrogateescape").decode("latin-1").strip(" \t")
-            if not attributes.is_header_value(found[name]):
+            if not is_header_value(found[name]):
                 raise Refusal("InvalidArgument", f"response-{name} has a control character: remove it.")
     return found

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Coroutine, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
@@ -86,10 +87,20 @@ class Request:
         await self.fs.check_access(found.path, "r--")
         return found
 
-    async def object(self, address: Address | None = None) -> FileInfo:
-        """Return the file or directory of a key, by default the request's. Raises Refusal; PermissionDenied."""
+    async def object(
+        self, address: Address | None = None, *, described: bool = False, with_tags: bool = False
+    ) -> FileInfo:
+        """Return the file or directory of a key, by default the request's. Raises Refusal; PermissionDenied.
+
+        described, with_tags  with the attributes that it has in its bucket, see `get_object_status`
+        """
         address = address or self.address
-        found = await self.status(address.path)
+        path, found = address.path, None
+        if path is not None and described and self.settings.reads_attributes:
+            with suppress(NotFound, NotDirectory):
+                found = await self.fs.get_object_status(path, with_tags=with_tags)
+        else:
+            found = await self.status(path)
         if found is not None and found.is_directory == address.is_folder and is_object(found):
             await self.fs.require_readable(found, self.user)
             return found

@@ -25,6 +25,7 @@ class Settings(NamedTuple):
     limits_bucket_names: bool = False
     upload_ttl_ms: int = UPLOAD_TTL_MS
     domains: frozenset[str] = frozenset()
+    reads_attributes: bool = True
 
     @classmethod
     def of(cls, conf: Configuration) -> Settings:

@@ -6,13 +6,14 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes
 from pyalluxio.proxy.s3.request import DOCUMENT_BYTES_MAX, Request
+from pyalluxio.ufs.attributes import TAGS, tag_set, tags_of
 
 
 async def get(request: Request) -> None:
-    tags = attributes.tags_of((await _tagged(request)).xattr)
+    tags = tags_of((await _tagged(request, with_tags=True)).xattr)
     if not tags and not request.address.key:
         raise Refusal("NoSuchTagSet", f'The bucket "{request.address.bucket}" has no tags.')
-    await request.answer("Tagging", attributes.tag_set(tags))
+    await request.answer("Tagging", tag_set(tags))
 
 
 async def put(request: Request) -> None:
@@ -24,11 +25,11 @@ async def put(request: Request) -> None:
 
 
 async def delete(request: Request) -> None:
-    found = await _tagged(request)
-    if found.xattr.get(attributes.TAGS):
-        await request.fs.set_attribute(found.path, xattr={attributes.TAGS: b""})
+    await request.fs.set_attribute((await _tagged(request)).path, xattr={TAGS: b""})
     await request.exchange.answer(204)
 
 
-async def _tagged(request: Request) -> FileInfo:
-    return await (request.object() if request.address.key else request.listable_bucket())
+async def _tagged(request: Request, *, with_tags: bool = False) -> FileInfo:
+    if not request.address.key:
+        return await request.listable_bucket()
+    return await request.object(described=with_tags, with_tags=with_tags)

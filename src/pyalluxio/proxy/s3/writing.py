@@ -21,6 +21,7 @@ from pyalluxio.proxy.s3 import attributes, conditions, folders
 from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs.attributes import of_object
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +45,7 @@ async def put(request: Request) -> None:
     else:
         fill, is_repeatable = await filler(payload, xattr)
         is_deferred = is_repeatable and request.settings.writes_through
-        await write_object(request, fill, payload.length, is_repeatable=is_repeatable, deferred=is_deferred)
+        await write_object(request, fill, payload.length, xattr, is_repeatable=is_repeatable, deferred=is_deferred)
     await request.exchange.answer(200, headers={"etag": f'"{payload.md5}"', **payload.checksums})
 
 
@@ -87,17 +88,24 @@ async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str,
 
 
 async def write_object(
-    request: Request, fill: Fill, length: int | None, *, is_repeatable: bool, **options: Any
+    request: Request,
+    fill: Fill,
+    length: int | None,
+    xattr: Mapping[str, bytes] | None = None,
+    *,
+    is_repeatable: bool,
+    **options: Any,
 ) -> None:
     """Create the request's object, or replace it by one with the same mode.
 
+    xattr    those that `fill` sets; a bucket needs them before the first byte
     options  of `create_file`
 
     Raises:  Refusal: also if another writer has taken the path meanwhile, and `fill` cannot be repeated.
     """
     path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
-    options |= {"overwrite": not only_new, "length_bytes": length}
+    options |= {"overwrite": not only_new, "length_bytes": length, "xattr": of_object(xattr)}
     with suppress(NotFound, NotDirectory):
         old = await request.fs.get_status(path, load_metadata_type="NEVER")
         options["mode"] = None if old.is_directory else old.mode

@@ -60,7 +60,12 @@ class UfsFile:
         mode = options.mode & 0o777 if options.HasField("mode") else 0o644
         unfinished = "" if self._publication is None else self._publication.unfinished_path
         return CreateOptions(
-            options.owner, options.group, mode, unfinished_path=unfinished, length_bytes=self.length_bytes
+            options.owner,
+            options.group,
+            mode,
+            unfinished_path=unfinished,
+            length_bytes=self.length_bytes,
+            xattr=dict(options.xattr),
         )
 
     async def continue_from(self, writer: UfsWriter, mount: Mount, path: str, position: int) -> bool:
