@@ -1,7 +1,8 @@
-"""`alluxio://` for pandas, PyArrow, DuckDB, dask and all other programs that use fsspec."""
+"""`alluxio://`, and on request `s3://`, for pandas, PyArrow, DuckDB, dask and all other programs that use fsspec."""
 
 from __future__ import annotations
 
 from pyalluxio.fsspec.file_system import AlluxioFileSystem
+from pyalluxio.fsspec.s3_paths import cache_s3, uncache_s3
 
-__all__ = ["AlluxioFileSystem"]
+__all__ = ["AlluxioFileSystem", "cache_s3", "uncache_s3"]

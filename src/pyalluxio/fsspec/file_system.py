@@ -80,6 +80,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     protocol = "alluxio"
     root_marker = "/"
+    _details_of = staticmethod(details_of)
 
     def __init__(
         self,
@@ -185,7 +186,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         status = await (await self.client()).get_status(path)
         if not status.is_completed:
             raise FileDoesNotExist.at(path)  # a file appears when it is complete
-        return details_of(status)
+        return self._details_of(status)
 
     async def _type(self, path: str) -> str | None:
         """Return the type of a path, None if it is missing. An error such as a timeout does not mean that it is."""
@@ -221,7 +222,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _entries(self, path: str, *, recursive: bool = False) -> AsyncIterator[Details]:
         async for status in (await self.client()).iterate_status(path, recursive=recursive):
             if status.is_completed:
-                yield details_of(status)
+                yield self._details_of(status)
 
     async def _find(
         self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **_: Any

@@ -1,0 +1,80 @@
+"""What the options of s3fs mean for the cluster; pure. `storage` is always the `storage_options` of a file system."""
+
+from __future__ import annotations
+
+import mimetypes
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import parse_qsl
+
+from pyalluxio.errors import InvalidArgument
+from pyalluxio.ufs import attributes
+
+_HEADERS = {
+    "ContentType": "content-type",
+    "CacheControl": "cache-control",
+    "ContentDisposition": "content-disposition",
+    "ContentEncoding": "content-encoding",
+    "ContentLanguage": "content-language",
+}
+_KEPT = frozenset({*_HEADERS, "Metadata", "Tagging"})
+
+
+def picked(options: Mapping[str, Any], *names: str) -> dict[str, Any]:
+    """Return those of these options that are given."""
+    return {name: options[name] for name in names if options.get(name) is not None}
+
+
+def endpoint_of(storage: Mapping[str, Any]) -> str:
+    """Return the address of the service; "" if there is none."""
+    return str(storage.get("endpoint_url") or (storage.get("client_kwargs") or {}).get("endpoint_url") or "")
+
+
+def properties_of(storage: Mapping[str, Any]) -> dict[str, str]:
+    """Return the client's properties: a written object is in its bucket, and the keys serve for direct reads."""
+    properties = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
+    if storage.get("key") and storage.get("secret") and not storage.get("token"):
+        properties |= {"s3a.accessKeyId": storage["key"], "s3a.secretKey": storage["secret"]}
+    return properties
+
+
+def why_direct(storage: Mapping[str, Any]) -> str:
+    """Return why the cluster cannot do what these options ask for; "" if it can."""
+    lacking = sorted((storage.get("s3_additional_kwargs") or {}).keys() - _KEPT)
+    lacking += ["version_aware"] if storage.get("version_aware") else []
+    return f"the cluster does not support the option {lacking[0]}" if lacking else ""
+
+
+def with_guessed_type(local_path: str, storage: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options of an upload with the content type that the file's name suggests, unless they have one."""
+    guessed = (storage.get("s3_additional_kwargs") or {}).get("ContentType") or mimetypes.guess_type(local_path)[0]
+    return {"ContentType": guessed, **options}
+
+
+def of_open(storage: Mapping[str, Any], options: Mapping[str, Any], mode: str) -> dict[str, Any]:
+    """Return the options of `AlluxioFileSystem.open` for those of s3fs. Raises like `of_write`."""
+    wanted = picked(options, "block_size", "autocommit")
+    if "r" not in mode:
+        return wanted | of_write(storage, options)
+    defaults = {"block_size": storage.get("default_block_size"), "cache_type": storage.get("default_cache_type")}
+    return picked(defaults, *defaults) | wanted | picked(options, "cache_type", "cache_options")
+
+
+def of_write(storage: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options of a new file. Raises InvalidArgument: the object would lack an ACL or an encryption."""
+    given = {**(storage.get("s3_additional_kwargs") or {}), **(options.get("s3_additional_kwargs") or {}), **options}
+    # The arguments of S3 begin with a capital; the others tune the transfers of s3fs.
+    arguments = {name: value for name, value in given.items() if value and (name[0].isupper() or name == "acl")}
+    for name in sorted(arguments.keys() - _KEPT):
+        raise InvalidArgument(
+            f"The cluster cannot write an object with {name}. Leave it out, or put it into s3_additional_kwargs of the "
+            "storage options: that file system then uses the bucket directly."
+        )
+    if not arguments:
+        return {}
+    wanted = attributes.Attributes(
+        {header: arguments[name] for name, header in _HEADERS.items() if name in arguments},
+        {name.lower(): value for name, value in arguments.get("Metadata", {}).items()},
+        dict(parse_qsl(arguments.get("Tagging", ""), keep_blank_values=True)),
+    )
+    return {"xattr": attributes.as_written(attributes.as_xattr(wanted))}
