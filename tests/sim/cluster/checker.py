@@ -14,6 +14,7 @@ from pyalluxio.journal.entries import LOST, PERSISTED
 from pyalluxio.master.ops.write_through import published
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
+from pyalluxio.master.state.intents import TARGET
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Checker, check
@@ -49,6 +50,8 @@ CHECKS = (
 # A limit that docs/architecture.md states: the leader cannot always tell such an object from another program's. Runs
 # report it, and do not fail.
 UNREPORTED_OBJECT = "an object is loaded without its metadata if its worker could not report that it is stored"
+# Another stated limit: the object has replaced the older one, or other programs may have seen it, so it has to stay.
+UNFINISHED_AT_TARGET = "an object is loaded from its final key if its hidden file could not be completed"
 # A fault that `test_cluster.py` shows by a script. The leader takes a lost reply for a failure, and unlocks the path.
 UNCONFIRMED_OBJECT = "a file that is deleted, renamed or replaced returns, if the bucket failed while it was published"
 CACHE_ONLY = ("MUST_CACHE", "TRY_CACHE")
@@ -91,6 +94,7 @@ class DataChecker:
         self._lost_ids: set[int] = set()
         self._unrecorded: dict[str, _Unrecorded] = {}  # by key
         self._orphans: dict[str, str] = {}  # by key: the known fault that has left an object without its file
+        self._targets: dict[int, str] = {}  # by the id of a hidden file that has not arrived there: its target
 
     def inode(self, path: str) -> Inode | None:
         return self.inodes.get(path)
@@ -100,6 +104,7 @@ class DataChecker:
         before, self.inodes = self.inodes, {path_of(view, inode): inode for _, inode in view.scan(INODES)}
         known_ids = {inode.id for inode in before.values()}
         self._follow_unrecorded()
+        self._follow_targets()
         for path in sorted(before.keys() | self.inodes.keys()):
             if (state := _state(self.inodes.get(path))) != _state(before.get(path)):
                 self._cluster.trace("master", f"{path}: {state}")
@@ -115,6 +120,16 @@ class DataChecker:
         for path in PATHS:
             if key_of(path) == key and key in bucket.objects and (inode := self.inode(path)) and _is_storing(inode):
                 self._unrecorded[key] = _Unrecorded(path, inode, bucket.failure_count)
+        if any(key_of(path) == key for path in self._targets.values()):
+            self._orphans[key] = UNFINISHED_AT_TARGET
+
+    def _follow_targets(self) -> None:
+        for path, inode in self.inodes.items():
+            if TARGET in (inode.xattr or {}) and paths.without_mark(path) in PATHS:
+                self._targets[inode.id] = paths.without_mark(path)
+            elif self._targets.get(inode.id) == path:
+                del self._targets[inode.id]
+                self._orphans.pop(key_of(path), None)
 
     def _follow_unrecorded(self) -> None:
         """Notice the known faults, by which a file leaves its object behind; from then on it is another program's."""
