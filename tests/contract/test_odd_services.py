@@ -327,6 +327,7 @@ async def test_amazon_gets_the_condition_with_every_kind_of_write(odd: OddServic
         await store.rename_file("/other", "/small", condition=Condition(small.content_hash))
     sent = [(request.method, request.path.rpartition("/")[2]) for request in odd.seen(has_condition)]
     assert sent == [("PUT", "small"), ("PUT", "small"), ("POST", "large"), ("PUT", "small")]
+    assert not any("expect" in request.headers for request in odd.seen(has_condition)), "it costs a round trip"
 
 
 @pytest.mark.parametrize("code", ["MissingArgument", "MissingContentMD5", "InvalidRequest"])

@@ -21,7 +21,7 @@ from typing import Any
 
 import msgspec
 
-from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, client_options
+from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, SMALL_BYTES, client_options
 from pyalluxio.ufs.s3 import listing as s3_listing
 from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
 
@@ -100,7 +100,16 @@ def _client(settings: S3Settings, region: str) -> Any:
             client.meta.events.register_first(f"request-created.s3.{operation}", _check_by_md5)
     for operation in ("ListObjects", "ListObjectsV2"):
         client.meta.events.register(f"before-parse.s3.{operation}", s3_listing.take_objects)
+    client.meta.events.register_first("request-created.s3.PutObject", _send_small_body_at_once)
     return client
+
+
+def _send_small_body_at_once(request: Any, **_: Any) -> None:
+    """Do not wait for "100 Continue": that round trip takes longer than sending a small object in vain."""
+    from botocore.utils import determine_content_length
+
+    if "Expect" in request.headers and (determine_content_length(request.data) or 0) <= SMALL_BYTES:
+        del request.headers["Expect"]
 
 
 def _check_by_md5(request: Any, **_: Any) -> None:
