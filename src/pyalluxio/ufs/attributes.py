@@ -53,6 +53,11 @@ def as_written(xattr: Mapping[str, bytes]) -> dict[str, bytes]:
     return {**of_object(xattr), AS_OF: WRITTEN}
 
 
+def of_copy(xattr: Mapping[str, bytes]) -> dict[str, bytes]:
+    """Return the extended attributes for the copy of a file; most files have none."""
+    return as_written(xattr) if of_object(xattr) else {}
+
+
 def of_xattr(xattr: Mapping[str, bytes]) -> Attributes:
     """Return the attributes with which a file is stored."""
     if not xattr:

@@ -31,6 +31,7 @@ from pyalluxio.errors import (
     Status,
 )
 from pyalluxio.retry import TRANSIENT, is_retryable
+from pyalluxio.ufs.attributes import of_copy
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -145,8 +146,9 @@ class Batch:
             if not self._is_ours(copy):
                 content = ClusterFile(reader, BUFFER_BYTES, self._advance)
                 check = partial(self._check_again, file, source, reader, copy)
+                options = await self._options(file, source)
                 try:
-                    await copy_to_cluster(self._fs, content, file.target, check, **self._options(file, source))
+                    await copy_to_cluster(self._fs, content, file.target, check, **options)
                 except AlreadyExists:
                     copy = await self._status(file.target)
                     if not self._is_ours(copy):
@@ -175,12 +177,12 @@ class Batch:
         if latest is None or has_other_content(source, latest):
             raise Aborted(f"{file.source} was changed while it was being copied.")
 
-    def _options(self, file: Wanted, source: FileInfo) -> dict[str, Any]:
+    async def _options(self, file: Wanted, source: FileInfo) -> dict[str, Any]:
         """Return the options of the new file."""
         if self._order.moves:
-            options = moving.file_options(self._fs, source, file.target)
+            options = await moving.file_options(self._fs, source, file.target)
         else:
-            options = {"write_type": _write_type(self._fs, file.target), "xattr": {}}
+            options = {"write_type": _write_type(self._fs, file.target), "xattr": of_copy(source.xattr)}
         options["xattr"][MARK] = self._mark(source)
         return {**options, "hidden": True, "renamed": True, "overwrite": self._order.overwrites}
 

@@ -25,6 +25,7 @@ from pyalluxio.client.copy.file_copy import (
 )
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused
 from pyalluxio.errors import AlluxioError, NotFound, raise_all
+from pyalluxio.ufs.attributes import of_copy
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -109,7 +110,8 @@ class Copier:
     async def _between(self, item: Item, advance: Advance) -> None:
         async with await self.fs.open_file(item.source) as reader:
             source = ClusterFile(reader, self.buffer_bytes, advance)
-            await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite)
+            xattr = of_copy(reader.version.xattr)
+            await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, xattr=xattr)
         if self.preserve and item.status is not None:
             await copy_permissions(self.fs, item.target, item.status)
 

@@ -32,6 +32,7 @@ from pyalluxio.errors import (
     raise_all,
 )
 from pyalluxio.ufs.aliases import StoredPath, refuse_move_to_alias
+from pyalluxio.ufs.registry import is_bucket
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint
@@ -62,12 +63,16 @@ def _stored(mounts: Mapping[str, MountPoint], path: str) -> StoredPath:
 # --- files ----------------------------------------------------------------------------------------------------------
 
 
-def file_options(fs: PathCalls, source: FileInfo, target: str) -> dict[str, Any]:
+async def file_options(fs: PathCalls, source: FileInfo, target: str) -> dict[str, Any]:
     """Return the options of `create_file` for a moved file. `copy_permissions` gives it its exact mode afterwards."""
+    xattr = dict(source.xattr)
+    if source.is_persisted and is_bucket(source.ufs_path):  # the attributes of its object would be deleted with it
+        described = await fs.get_object_status(source.path, with_tags=True)
+        xattr = dict(described.xattr) if described.file_id == source.file_id else xattr
     return {
         "write_type": _write_type(fs, target),
         "mode": 0o600 | source.mode,  # official masters let only a user who may write a file complete it
-        "xattr": dict(source.xattr),
+        "xattr": xattr,
         "ttl_ms": source.ttl_ms,
         "ttl_action": source.ttl_action,
     }
@@ -255,7 +260,7 @@ class Mover(Copier):
 
     async def _between(self, item: Item, advance: Advance) -> None:
         async with await self.fs.open_file(item.source) as reader:
-            options = file_options(self.fs, reader.version, item.target)
+            options = await file_options(self.fs, reader.version, item.target)
             source = ClusterFile(reader, self.buffer_bytes, advance)
             copy_id = await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, **options)
             version = reader.version._replace(blocks=())
