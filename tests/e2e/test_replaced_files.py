@@ -34,7 +34,9 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
         return
     s3: S3Server = request.getfixturevalue("s3")
     bucket = s3.new_bucket()
-    with cluster.running(folder, master=BLOCK_SIZE | master_options(s3, f"s3://{bucket}/root")) as running:
+    # The tests read new objects at once; known ones keep their default age.
+    options = master_options(s3, f"s3://{bucket}/root") | {"alluxio.underfs.listing.max.age": "0"}
+    with cluster.running(folder, master=BLOCK_SIZE | options) as running:
         yield running, lambda path, data: s3.put(bucket, f"root{path}", data)
 
 

@@ -107,7 +107,7 @@ def test_a_killed_master_completes_a_rename(served: Cluster, s3: S3Server, bucke
     names = {f"d{number % 7}/f{number}" for number in range(200)}
     s3.put_many(bucket, (f"root/old/{name}" for name in names))
     with served.file_system() as files, ThreadPoolExecutor(1) as thread:
-        assert len(files.list_status("/old", recursive=True)) == len(names) + 7
+        assert len(files.list_status("/old", recursive=True, load_metadata_type="ALWAYS")) == len(names) + 7
         renaming = thread.submit(files.rename, "/old", "/new")
         wait_until(lambda: any("root/new/d" in key for key in s3.keys(bucket)), 60, "the first copy")
         served.master.kill()

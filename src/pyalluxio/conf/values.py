@@ -20,6 +20,7 @@ import re
 
 from pyalluxio.conf.table import Property
 
+_AGES = ("alluxio.underfs.metadata.max.age", "alluxio.underfs.listing.max.age")
 _DURATION = re.compile(r"(-?[0-9]+)([a-zA-Z]*)\Z")
 _DATASIZE = re.compile(r"([+-]?)([0-9]*)(?:\.([0-9]*))?([a-zA-Z]*)\Z")
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
@@ -54,6 +55,15 @@ def parse_duration_ms(text: str) -> int:
     if match is None or unit_ms is None:
         raise ValueError("write a whole number and ms, s, m, h or d, without a space, such as 500ms or 2min")
     return int(match.group(1)) * unit_ms
+
+
+def parse_age_s(text: str) -> float:
+    """Return seconds; infinite for `immutable`."""
+    if text.lower() == "immutable":
+        return float("inf")
+    if text.startswith("-") or not _DURATION.match(text):
+        raise ValueError("write 0, a duration such as 500ms or 2min, or immutable")
+    return parse_duration_ms(text) / 1000
 
 
 def parse_size_bytes(text: str) -> int:
@@ -110,6 +120,8 @@ def check(prop: Property, text: str) -> None:
             parse_boolean(text)
         case "DURATION":
             parse_duration_ms(text)
+        case "STRING" if prop.name in _AGES:
+            parse_age_s(text)
         case "DATASIZE":
             parse_size_bytes(text)
         case "INTEGER" if prop.name.endswith(".port"):

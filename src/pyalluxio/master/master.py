@@ -113,9 +113,11 @@ class StorePathConfiguration:
 
     async def add_path_properties(self, path: str, properties: Mapping[str, str]) -> None:
         await self._master.file_system.write(None, lambda context: path_properties.add(context, path, properties))
+        self._master.metadata.revalidation.properties_changed()
 
     async def remove_path_properties(self, path: str, keys: Sequence[str]) -> None:
         await self._master.file_system.write(None, lambda context: path_properties.remove(context, path, keys))
+        self._master.metadata.revalidation.properties_changed()
 
 
 class BlockPlaces:
@@ -352,7 +354,7 @@ class Master:
         self.metadata.reset()
         if is_restored and self.conf.boolean("alluxio.master.journal.sync.root.after.init.from.backup"):
             # The under storage has changed since the backup.
-            self.metadata.times.declare_stale("/", self.clock.now_ms())
+            self.metadata.declare_stale("/")
         self.masters.clear(self.clock.now_ms())
         self.block_master.gained_leadership()
         await self._complete_changes()

@@ -49,3 +49,11 @@ def before_by_name(position: str) -> Iterator[str]:
             yield name[:end]
     if name == position and name:
         yield name
+
+
+def just_before(name: str) -> str:
+    """Return a position of a child that comes shortly before all names that begin with `name`."""
+    previous = ord(name[-1]) - 1 if name else 0
+    if previous <= ord("/") or 0xD800 <= previous <= 0xDFFF:  # a slash would name a directory; surrogates are not text
+        return name[:-1]
+    return name[:-1] + chr(previous) + LAST

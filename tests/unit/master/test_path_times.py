@@ -1,12 +1,8 @@
-"""What is remembered of the under storages: absent paths, times of comparison."""
+"""What is remembered of the under storages: absent paths."""
 
 from __future__ import annotations
 
-import pytest
-
-from pyalluxio.master.namespace.path_times import AbsentPaths, Descendants, SyncTimes
-
-NONE, ONE, ALL = Descendants.NONE, Descendants.ONE, Descendants.ALL
+from pyalluxio.master.namespace.path_times import AbsentPaths
 
 
 def test_absent_covers_what_lies_below_on_the_same_mount() -> None:
@@ -51,52 +47,3 @@ def test_renames_beyond_the_capacity_are_not_forgotten_wrongly() -> None:
     for name in ("/a", "/b", "/c"):
         absent.moved_to(name)
     assert not absent.covers("/a/f", "/", 1)
-
-
-@pytest.mark.parametrize(
-    ("synced", "asked", "interval_ms", "due"),
-    [
-        (("/a", NONE), ("/a", NONE), -1, False),
-        (("/a", NONE), ("/a", NONE), 0, True),
-        (("/a", NONE), ("/a", NONE), 1000, False),
-        (("/a", NONE), ("/a", NONE), 100, True),
-        (("/a", NONE), ("/a", ONE), 1000, True),
-        (("/a", ONE), ("/a/b", NONE), 1000, False),
-        (("/a", ONE), ("/a/b", ONE), 1000, True),
-        (("/a", ONE), ("/a/b/c", NONE), 1000, True),
-        (("/a", ALL), ("/a/b/c", ALL), 1000, False),
-        (("/b", ALL), ("/a", NONE), 1000, True),
-    ],
-    ids=[
-        "never",
-        "always",
-        "fresh",
-        "old",
-        "not-far-enough",
-        "child-of-listing",
-        "child-deeper",
-        "grandchild",
-        "below-recursive",
-        "elsewhere",
-    ],
-)
-def test_when_a_comparison_is_due(
-    synced: tuple[str, Descendants], asked: tuple[str, Descendants], interval_ms: int, due: bool
-) -> None:
-    times = SyncTimes(10)
-    times.synced(synced[0], 0, synced[1])
-    assert times.is_due(asked[0], 500, interval_ms, asked[1]) is due
-
-
-@pytest.mark.parametrize(
-    ("path", "descendants", "due"),
-    [("/a/b", NONE, True), ("/a/b/c", NONE, True), ("/a", ALL, True), ("/a", NONE, False), ("/x", ALL, False)],
-    ids=["itself", "below", "above-looking-down", "above-not-looking", "elsewhere"],
-)
-def test_declared_stale_is_due_once_although_nothing_ever_is(path: str, descendants: Descendants, due: bool) -> None:
-    times = SyncTimes(10)
-    times.synced("/", 0, ALL)
-    times.declare_stale("/a/b", 100)
-    assert times.is_due(path, 200, -1, descendants) is due
-    times.synced(path, 200, descendants)
-    assert not times.is_due(path, 300, -1, descendants)

@@ -114,6 +114,7 @@ class FileSystemMaster:
         self.access_times = AccessTimes.of(conf)
         self.published = PublishedFiles(self._published_of)
         self.reserved = ReservedFiles(clock)
+        self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         self.under_storages = UnderStorages(
             conf,
@@ -342,11 +343,12 @@ class FileSystemMaster:
                 lock.keep_for(task)
             raise
 
-    def run_in_background(self, work: Coroutine[Any, Any, None], name: str) -> None:
+    def run_in_background(self, work: Coroutine[Any, Any, T], name: str) -> asyncio.Task[T]:
         """Run work in a separate task, which ends with this master at the latest."""
         task = asyncio.create_task(work, name=name)
         self._at_work.add(task)
         task.add_done_callback(self._at_work.discard)
+        return task
 
     def give_up(self) -> None:
         """Cancel current changes of storages: the process ends, and a storage may not respond."""
@@ -512,6 +514,9 @@ class FileSystemMaster:
         except BaseException as error:
             await self.whole_changes.failed(change, error)
             raise
+        finally:
+            if request.alluxio_only:
+                self.dropped(request.path)
 
     # --- whole changes ---------------------------------------------------------------------------------------------
 

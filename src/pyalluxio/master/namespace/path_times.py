@@ -1,6 +1,6 @@
-"""The leader's memory of under storages: paths that they lack, and when paths were last compared.
+"""The leader's memory of under storages: paths that they lack, for answers that never expire.
 
-In memory only, bounded, and lost in a fail-over, after which the storages are checked again. Pure: times are passed in.
+In memory only, bounded, and lost in a fail-over, after which the storages are checked again. Pure.
 """
 
 from __future__ import annotations
@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable
 from enum import IntEnum
-
-from msgspec import Struct
 
 from pyalluxio import path as paths
 
@@ -98,93 +96,3 @@ class AbsentPaths:
         """Forget everything."""
         self._found.clear()
         self._moved.clear()
-
-
-class _Synced(Struct):
-    at_ms: int
-    descendants: Descendants
-
-
-class SyncTimes:
-    """When paths were last compared with their under storage, to which depth, and which were declared stale since."""
-
-    def __init__(self, capacity: int) -> None:
-        self._capacity = capacity
-        self._synced: OrderedDict[str, _Synced] = OrderedDict()
-        self._stale_ms: OrderedDict[str, int] = OrderedDict()
-        # Increases with every path declared stale, for callers that cache answers.
-        self.version = 0
-
-    def is_due(self, path: str, now_ms: int, interval_ms: int, descendants: Descendants) -> bool:
-        """Return whether a path has to be compared again.
-
-        interval_ms  negative: never, unless the path was declared stale; 0: always
-        """
-        if interval_ms == 0:
-            return True
-        stale_ms = self._stale_since(path, descendants)
-        if interval_ms < 0 and stale_ms is None:
-            return False
-        synced_ms = self._last(path, descendants)
-        if synced_ms is None:
-            return True
-        if stale_ms is not None and synced_ms <= stale_ms:
-            return True
-        return interval_ms > 0 and now_ms - synced_ms >= interval_ms
-
-    def _last(self, path: str, descendants: Descendants) -> int | None:
-        """Return when the path was last compared to the required depth, by itself or as part of an ancestor."""
-        times = []
-        own = self._synced.get(path)
-        if own is not None and own.descendants >= descendants:
-            times.append(own.at_ms)
-        at = path
-        while at != paths.ROOT:
-            at = paths.parent(at)
-            above = self._synced.get(at)
-            if above is None:
-                continue
-            is_parent = at == paths.parent(path)
-            if above.descendants is Descendants.ALL or (
-                is_parent and above.descendants is Descendants.ONE and descendants is Descendants.NONE
-            ):
-                times.append(above.at_ms)
-        return max(times, default=None)
-
-    def _stale_since(self, path: str, descendants: Descendants) -> int | None:
-        if not self._stale_ms:
-            return None
-        times = [self._stale_ms[path]] if path in self._stale_ms else []
-        at = path
-        while at != paths.ROOT:
-            at = paths.parent(at)
-            if at in self._stale_ms:
-                times.append(self._stale_ms[at])
-        if descendants is not Descendants.NONE:
-            times += [ms for stale, ms in self._stale_ms.items() if paths.is_below(stale, path)]
-        return max(times, default=None)
-
-    def synced(self, path: str, now_ms: int, descendants: Descendants) -> None:
-        self._synced[path] = _Synced(now_ms, descendants)
-        self._synced.move_to_end(path)
-        if len(self._synced) > self._capacity:
-            self._synced.popitem(last=False)
-
-    def trust(self, path: str, now_ms: int) -> None:
-        """Count a path with everything below it as just compared, even if it was declared stale."""
-        for stale in [stale for stale in self._stale_ms if paths.has_prefix(stale, path)]:
-            del self._stale_ms[stale]
-        self.synced(path, now_ms, Descendants.ALL)
-
-    def clear(self) -> None:
-        """Forget everything."""
-        self._synced.clear()
-        self._stale_ms.clear()
-
-    def declare_stale(self, path: str, now_ms: int) -> None:
-        """Make the next access to the path, or to one above or below it, compare it regardless of the interval."""
-        self.version += 1
-        self._stale_ms[path] = now_ms
-        self._stale_ms.move_to_end(path)
-        if len(self._stale_ms) > self._capacity:
-            self._stale_ms.popitem(last=False)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pyalluxio import path as paths
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
@@ -18,8 +19,10 @@ async def rename(
     Raises:   what the operation raises.
     """
     wanted = wanted or Wanted()
-    await metadata.access_existing(request.path, wanted, Descendants.ONE)
-    await metadata.access(request.new_path, wanted, Descendants.ONE)
+    await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
+    # A file that is being completed had its name checked when it was created.
+    if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
+        await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:
@@ -28,4 +31,4 @@ async def rename(
         # After this, it only has what exists in the cluster alone.
         await metadata.resync(request.path)
         await master.change(user, request)
-    metadata.absent.moved_to(request.new_path)
+    metadata.moved(request.path, request.new_path)

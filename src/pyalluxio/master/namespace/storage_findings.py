@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import Enum
 
 from msgspec import Struct, field
 
@@ -14,15 +15,25 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.ufs.interface import MODE_UNKNOWN, Ufs, UfsStatus
 
-__all__ = ["StorageFailed", "Wanted", "found_status"]
+__all__ = ["Loading", "StorageFailed", "Wanted", "found_status"]
+
+
+class Loading(Enum):
+    """Whether a call may, or must, look for new names in the under storage; the values are those on the wire."""
+
+    NEVER = 0
+    ONCE = 1
+    ALWAYS = 2
 
 
 class Wanted(Struct, frozen=True):
     """How one access uses the under storage.
 
-    interval_ms  None: the master's own property applies
-    unanswered   gets the first error of a storage that could not be checked as it should have been
-    saw          gets the number of paths in each listing that is compared
+    interval_ms        None: the properties on the master apply
+    unanswered         gets the first error of a storage that could not be checked as it should have been
+    saw                gets the number of paths in each listing that is compared
+    is_revalidation    the storage is asked because of a maximum age
+    keeps_permissions  existing paths keep their owner, group and mode: a bucket has none of its own
     """
 
     interval_ms: int | None = None
@@ -30,6 +41,9 @@ class Wanted(Struct, frozen=True):
     ttl_action: TtlAction = TtlAction.FREE
     unanswered: list[str] = field(default_factory=list)
     saw: Callable[[int], object] = int
+    loading: Loading = Loading.ONCE
+    is_revalidation: bool = False
+    keeps_permissions: bool = False
 
     def note(self, error: AlluxioError) -> None:
         if not self.unanswered:

@@ -2,7 +2,7 @@
 
 The next page is requested while one is compared. No lock is held: that would stop all writers in a large folder.
 Instead, paths that clients change after a page was requested are compared one by one under a lock, and so are paths
-that are missing in the page.
+that are missing in the page. Each page that was compared completely becomes evidence in `sync_times`.
 """
 
 from __future__ import annotations
@@ -15,26 +15,29 @@ from contextlib import suppress
 
 from msgspec import Struct
 
+from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidPath, NotLeader, UfsFileDoesNotExist
 from pyalluxio.journal.entries import PERSISTED
-from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import AbsentPaths
 from pyalluxio.master.namespace.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
+from pyalluxio.master.namespace.sync_times import END, Span, SyncTimes
 from pyalluxio.master.ops import sync_tree
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Part, path_of
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.ufs.interface import Entries, TreePage, Ufs, UnsortedListing
+from pyalluxio.ufs.interface import PAGE_ENTRIES, Entries, TreePage, Ufs, UnsortedListing
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
 
 PORTION_S = 1.0
+# A page with fewer entries is probably the last one. Markers and hidden keys make a full one a little shorter.
+FULL_PAGE = PAGE_ENTRIES * 9 // 10
 LOOKS_AT_ONCE = 16
 _CONVERTED_AT_ONCE = 500
 
@@ -64,12 +67,14 @@ class TreeSync:
         self,
         master: FileSystemMaster,
         absent: AbsentPaths,
+        times: SyncTimes,
         options_of: Callable[[Wanted], LoadOptions],
         compare_path: Callable[[str, Wanted], Awaitable[PathResult]],
         report_conflict: Callable[[str, FoundStatus], None],
     ) -> None:
         self._master = master
         self._absent = absent
+        self._times = times
         self._options_of = options_of
         self._compare_path = compare_path
         self._report_conflict = report_conflict
@@ -93,6 +98,18 @@ class TreeSync:
                 wanted.note(error)
                 tally.failed(area.path, str(error))
             area = self._next_mount(path, area)
+
+    async def compare_from(
+        self, path: str, after: str, wanted: Wanted, tally: SyncTally, *, recursive: bool, is_whole: bool
+    ) -> str:
+        """Compare a directory within its mount, from behind a position; return the last position compared, or END.
+
+        is_whole  up to the end, instead of about one page
+
+        Raises:   StorageFailed; NotLeader; Busy.
+        """
+        last = await self._compare(Area(path, recursive), Place(path, after), wanted, tally, None, pauses=not is_whole)
+        return END if last is None else last.after
 
     async def portion(self, path: str, cursor: str, wanted: Wanted, portion_s: float = PORTION_S) -> SyncPortion:
         """Compare a part of everything below a directory, from a cursor on, for `portion_s` or longer.
@@ -121,9 +138,9 @@ class TreeSync:
         return Area(later[0], recursive=True, only_new=area.only_new) if later else None
 
     async def _compare(
-        self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None
+        self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None, *, pauses: bool = False
     ) -> Place | None:
-        """Compare a directory from a place on; return where it stopped at `end_s`, None at the end."""
+        """Compare a directory from a place on; return where it stopped at `end_s` or paused, None at the end."""
         with self._master.view() as context:
             try:
                 inode = lookup(context.tx, area.path).inode
@@ -138,23 +155,30 @@ class TreeSync:
         health.check(what)
         # A bucket's pages are current; those of other storages may contain entries that were read earlier.
         after, begun = place.after, place.begun
-        listing = Listing(ufs, ufs_path, area, after, self._master.locks)
+        listing = Listing(ufs, ufs_path, area, after, self._master, self._times, pauses=pauses)
         unreadable: dict[str, str] = {}
+        asked_s = listing.began_s  # the end of a listing is known from its last page
         try:
             while True:
+                failed_count = tally.failed_count
                 try:
                     page = await health.ask(listing.next, what)
                 except UfsFileDoesNotExist:
                     # A directory that exists only here has nothing to compare. In one that is kept for a mount point
                     # below it, the files that the storage had are gone nevertheless.
                     if not (is_stored or area.only_new):
+                        self._times.whole(area.path, asked_s)
                         return None
+                    if wanted.is_revalidation:  # one check of the directory instead of one for each child
+                        tally.change_count += (await self._compare_path(area.path, wanted)).changed
                     page = None
                 except UnsortedListing:
                     return await self._compare(area, Place(area.path), wanted, tally, end_s)
                 if page is None:
                     rest = Part((), after, None, unreadable.keys(), begun)
-                    await self._compare_part(area, rest, wanted, tally, listing.touched)
+                    await self._compare_part(area, rest, wanted, tally, listing)
+                    if not (area.only_new or unreadable or tally.failed_count > failed_count):
+                        self._times.listed(area.path, Span(after, END, asked_s), recursive=area.recursive)
                     return None
                 for at, reason in page.unreadable.items():
                     log.warning("%s could not be compared with its under storage: %s", path_of(area, at), reason)
@@ -163,20 +187,45 @@ class TreeSync:
                 unreadable |= page.unreadable
                 if not page.entries:
                     continue
-                upto = page.entries[-1][0]
+                if after == place.after and area.recursive:
+                    await self._load_way(area, after, page.entries[0][0], wanted)
+                upto, asked_s = page.entries[-1][0], listing.asked_s
                 part = Part(await _converted(ufs, page.entries), after, upto, unreadable.keys(), begun)
-                await self._compare_part(area, part, wanted, tally, listing.touched)
+                await self._compare_part(area, part, wanted, tally, listing)
+                if not (area.only_new or unreadable or tally.failed_count > failed_count):
+                    span = Span(after, upto, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s)
+                    self._times.listed(area.path, span, recursive=area.recursive)
+                    self._times.checked(area.path, asked_s)
                 with self._master.view() as context:
                     begun = sync_tree.begun_at_end(context, area, part, listing.touched.covers)
                 after = upto
                 unreadable = {at: reason for at, reason in unreadable.items() if after.startswith(at)}
                 # The next portion lists again: comparing takes at least as long as listing.
-                if end_s is not None and asyncio.get_running_loop().time() >= end_s + 2 * listing.opened_s:
+                is_over = end_s is not None and asyncio.get_running_loop().time() >= end_s + 2 * listing.opened_s
+                if is_over or listing.is_paused:
                     return Place(area.path, after, begun)
-        except StalePlan:
-            return None  # the directory was deleted meanwhile
+        except (StalePlan, InvalidPath):
+            return None  # the directory was deleted meanwhile, or replaced by a file
         finally:
             await listing.close()
+
+    async def _load_way(self, area: Area, after: str, first: str, wanted: Wanted) -> None:
+        """Load the directories in which a listing begins: it does not name them, and they may be unknown here."""
+        at = after[: after.rfind("/") + 1]
+        while not first.startswith(at):
+            at = at[: at.rfind("/", 0, -1) + 1]
+        directory = area.path
+        for name in at.split("/")[:-1]:
+            directory = paths.join(directory, name)
+            if not self._is_directory(directory):
+                await self._compare_path(directory, wanted)
+            if not self._is_directory(directory):
+                return  # a file hides it
+
+    def _is_directory(self, path: str) -> bool:
+        with self._master.view() as context:
+            inode = lookup(context.tx, path).inode
+        return inode is not None and inode.is_directory
 
     def _of_mount(self, mount_id: int, ufs_path: str) -> Ufs:
         try:
@@ -184,9 +233,7 @@ class TreeSync:
         except AlluxioError as error:
             raise StorageFailed(f"{ufs_path} cannot be listed: {error}", may_pass=False) from error
 
-    async def _compare_part(
-        self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, touched: TouchedPaths
-    ) -> None:
+    async def _compare_part(self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, listing: Listing) -> None:
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
         directory_count = sum(status.is_directory for _, status in part.found)
         tally.directory_count += directory_count
@@ -194,11 +241,20 @@ class TreeSync:
         wanted.saw(len(part.found))
         looks = [functools.partial(self._look, area, at, wanted, tally, was_missing=True) for at in differences.unclear]
         if differences.to_apply:
-            applied = await self._apply(area, differences.to_apply, wanted, touched)
+            applied = await self._apply(area, differences.to_apply, wanted, listing.touched)
+            if applied.changed and wanted.is_revalidation:
+                self._note_changes(area, differences.to_apply, listing.began_s)
             tally.change_count += applied.changed
             looks += [functools.partial(self._look, area, at, wanted, tally) for at in applied.unclear]
         if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
+
+    def _note_changes(self, area: Area, differences: Sequence[Difference], asked_s: float) -> None:
+        with self._master.view() as context:
+            top = context.mounts.mount_of(area.path).path
+        for difference in differences:
+            if difference.found is not None:
+                self._times.changed(path_of(area, difference.at), top, asked_s)
 
     async def _apply(
         self, area: Area, differences: Sequence[Difference], wanted: Wanted, touched: TouchedPaths
@@ -253,34 +309,60 @@ class TreeSync:
 class Listing:
     """The pages of a storage's listing; the next page is requested while the current one is processed.
 
-    touched   paths that clients have changed since the last page was requested
-    opened_s  how long the first page took: some storages read a whole folder before it
+    pauses     it ends after about one page, with `is_paused` if more may follow
+    touched    paths that clients have changed since the last page was requested
+    opened_s   how long the first page took: some storages read a whole folder before it
+    began_s    when the first page was requested, by `times`; `asked_s`: the same for the last page
+    waited_s   how long the storage took for the last page
     """
 
-    def __init__(self, ufs: Ufs, ufs_path: str, area: Area, after: str, locks: PathLocks) -> None:
+    def __init__(
+        self,
+        ufs: Ufs,
+        ufs_path: str,
+        area: Area,
+        after: str,
+        master: FileSystemMaster,
+        times: SyncTimes,
+        *,
+        pauses: bool,
+    ) -> None:
         self._pages: AsyncIterator[TreePage] = ufs.tree(ufs_path, recursive=area.recursive, after=after)
-        self._locks = locks
+        self._locks, self._clock, self._times = master.locks, master.clock, times
         self._is_current = ufs.has_current_pages
-        self.touched = locks.watch(area.path)
+        self._pauses = pauses
+        self._entry_count = 0
+        self.is_paused = False
+        self.touched = self._next_touched = self._locks.watch(area.path)
+        self.began_s = self.asked_s = self._next_asked_s = times.stamp(self._clock.monotonic_s())
         self._next = asyncio.create_task(self._read())
-        self._next_touched = self.touched
-        self._began_s = asyncio.get_running_loop().time()
-        self.opened_s = 0.0
+        self._loop_began_s = asyncio.get_running_loop().time()
+        self.opened_s = self.waited_s = 0.0
 
-    async def _read(self) -> TreePage | None:
-        return await anext(self._pages, None)
+    async def _read(self) -> tuple[TreePage | None, float]:
+        began_s = self._clock.monotonic_s()
+        return await anext(self._pages, None), self._clock.monotonic_s() - began_s
 
     async def next(self) -> TreePage | None:
         """Return the next page, None at the end."""
         with waiting_for(Wait.STORAGE):
-            page = await self._next
-        self.opened_s = self.opened_s or asyncio.get_running_loop().time() - self._began_s
+            page, self.waited_s = await self._next
+        took_s = asyncio.get_running_loop().time() - self._loop_began_s
+        self.opened_s = self.opened_s or took_s
+        self.asked_s = self._next_asked_s
         if self.touched is not self._next_touched:
             self._locks.unwatch(self.touched)
             self.touched = self._next_touched
-        if page is not None:
+        if page is None:
+            return None
+        self._entry_count += len(page.entries)
+        # A storage that has read a whole folder would read it again for the next page, so more of it is used.
+        is_enough = self._entry_count >= FULL_PAGE and (self._is_current or took_s >= 3 * self.opened_s)
+        self.is_paused = self._pauses and is_enough and bool(page.entries)
+        if not self.is_paused:
             if self._is_current:
                 self._next_touched = self._locks.watch(self.touched.top)
+                self._next_asked_s = self._times.stamp(self._clock.monotonic_s())
             self._next = asyncio.create_task(self._read())
         return page
 

@@ -1,7 +1,7 @@
 """Metadata from the under storage: loaded at the first access, and compared again when due.
 
 Requests to the storage run outside transactions, with a lock on the paths that may appear or change; the rules are in
-`ops.load_metadata` and `ops.sync_metadata`.
+`ops.load_metadata` and `ops.sync_metadata`. Under a maximum age, `revalidation` decides what to ask.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum
 from functools import partial
+from typing import Any
 
 from msgspec import Struct
 
@@ -23,13 +24,17 @@ from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.namespace.known_names import KnownNames
+from pyalluxio.master.namespace.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
-from pyalluxio.master.namespace.path_times import AbsentPaths, Descendants, SyncTimes
+from pyalluxio.master.namespace.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.revalidation import Revalidation
 from pyalluxio.master.namespace.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync_portion import Place, SyncPortion, SyncTally, cursor_of
+from pyalluxio.master.namespace.sync_times import END, NEVER_S, Span, SyncTimes
 from pyalluxio.master.namespace.tree_sync import PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
+from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
@@ -85,7 +90,6 @@ class Metadata:
     def __init__(self, master: FileSystemMaster, conf: Configuration) -> None:
         capacity = conf.integer("alluxio.master.ufs.path.cache.capacity")
         self._master = master
-        self._interval_ms = conf.duration_ms("alluxio.user.file.metadata.sync.interval")
         self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         self._ignores_ttl = conf.boolean("alluxio.master.metadata.sync.ignore.ttl")
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
@@ -94,9 +98,12 @@ class Metadata:
         self.times = SyncTimes(capacity)
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
-        self.in_background: set[asyncio.Task[None]] = set()  # syncs without a call that ends with the leadership
+        self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
         self._conflicts: OrderedDict[str, str] = OrderedDict()  # path -> fingerprint in the storage, if logged
-        self._trees = TreeSync(master, self.absent, self._options, self._compare_path, self._report_conflict)
+        trees = TreeSync(master, self.absent, self.times, self._options, self._compare_path, self._report_conflict)
+        self._trees = trees
+        self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
+        master.dropped = self.forget
 
     def reset(self) -> None:
         """Forget all findings at the begin of a term, since other masters may have led meanwhile.
@@ -108,6 +115,7 @@ class Metadata:
         self.absent.clear()
         self._known.clear()
         self.times.clear()
+        self.revalidation.reset()
         self._conflicts.clear()
 
     # --- loading ---------------------------------------------------------------------------------------------------
@@ -136,11 +144,47 @@ class Metadata:
                 mount, top = context.mounts.mount_of(path), found.path_of(len(found.inodes))
                 if self._known.has_all(context, path) or self.absent.covers(top, mount.path, mount.mount_id):
                     depth = len(found.inodes)
+                if (absent_s := self.times.confirmed_s(top, mount.path)) != NEVER_S:
+                    self.times.whole(top, absent_s)  # a listing of its parent alone would not answer for its content
         yield
         self.absent.forget(path)
         if depth is not None:
             with suppress(InvalidPath, NotLeader), self._master.view() as context:
                 self._known.began_empty(context, path, depth)
+
+    def wrote(self, path: str) -> None:
+        """Note that a client has just written a file: the namespace is as current as any answer of the storage."""
+        self.absent.forget(path)
+        if self.revalidation.has_max_age(path) and not paths.is_temporary(path):
+            self.times.checked(path, self.revalidation.now_s())
+
+    def moved(self, source: str, target: str) -> None:
+        """Note a rename. The storage has moved what it had, which the namespace may not have known."""
+        self.absent.moved_to(target)
+        if paths.is_temporary(source):
+            self.wrote(target)
+            return
+        with suppress(InvalidPath, NotLeader), self._master.view() as context:
+            inode = lookup(context.tx, target).inode
+            if inode is not None and (inode.is_directory or self.revalidation.has_max_age(target)):
+                self.forget(target)
+
+    def forget(self, path: str) -> None:
+        """Note that earlier answers of the storage about a path, and about everything below it, no longer count."""
+        self.times.forget(path, self._master.clock.monotonic_s())
+
+    def declare_stale(self, path: str) -> None:
+        """Make the next access to a path, or to one above or below it, compare it regardless of its age."""
+        self.times.declare_stale(path, self._master.clock.monotonic_s())
+
+    def trust(self, path: str) -> None:
+        """Count a path with everything below it as just compared."""
+        for top in (path, *self._mounts_below(path)):
+            self.times.trust(top, self._master.clock.monotonic_s())
+
+    def _mounts_below(self, path: str) -> list[str]:
+        with self._master.view() as context:
+            return [mount.path for mount in context.mounts.below(path)]
 
     def dropping(self, path: str) -> None:
         """Note that a path is about to be removed from the namespace, and stays in the storage."""
@@ -154,6 +198,10 @@ class Metadata:
 
         Raises:   InvalidPath: it leads through a file, or its name is not representable.  StorageFailed.
         """
+        return await self._load_path(path, wanted, even_if_absent=even_if_absent, is_sync=False)
+
+    async def _load_path(self, path: str, wanted: Wanted, *, even_if_absent: bool, is_sync: bool) -> bool:
+        """is_sync  the answers become evidence even where they never expire"""
         locked = path
         for _ in range(PLANS_MAX):
             with self._master.view() as context:
@@ -171,10 +219,15 @@ class Metadata:
                     return True
                 if not even_if_absent and self.is_known_absent(path):
                     return False
-                return await self._load_missing(path, below, wanted, lock)
+                asked_s = self.revalidation.now_s()
+                found_count = await self._load_missing(below, wanted, lock)
+                if is_sync or self.revalidation.has_max_age(path):
+                    self._note_loaded(below, found_count, asked_s)
+                return found_count == len(below)
         raise StalePlan.at(path)
 
-    async def _load_missing(self, path: str, below: Sequence[Missing], wanted: Wanted, lock: PathLock) -> bool:
+    async def _load_missing(self, below: Sequence[Missing], wanted: Wanted, lock: PathLock) -> int:
+        """Load the missing components of a path that the storage has; return their number."""
         statuses: dict[str, FoundStatus] = {}
         deepest = None
         for component in below:
@@ -185,14 +238,27 @@ class Metadata:
             statuses[component.path] = status
             deepest = component.path
         if deepest is None:
-            return False
+            return 0
         # Existing ancestors are loaded even if the path does not exist: a creation may follow, which needs them.
         found, options = deepest, self._options(wanted)
         await self._master.write(
             None, lambda context: load_metadata.load_path(context, found, statuses, options), (found,), lock
         )
         self.absent.forget(found)
-        return found == path
+        return len(statuses)
+
+    def _note_loaded(self, below: Sequence[Missing], found_count: int, asked_s: float) -> None:
+        if found_count:
+            self._note_changed(below[0].path, asked_s)
+        for component in below[:found_count]:
+            self.times.checked(component.path, asked_s)
+        if found_count < len(below):
+            self.times.whole(below[found_count].path, asked_s)
+
+    def _note_changed(self, path: str, asked_s: float) -> None:
+        if self.revalidation.has_max_age(path):
+            with self._master.view() as context:
+                self.times.changed(path, context.mounts.mount_of(path).path, asked_s)
 
     async def load_children(self, path: str, wanted: Wanted, *, recursive: bool, always: bool) -> None:
         """Load the children of a directory that were not loaded yet; with `recursive`, also of every directory below.
@@ -249,7 +315,7 @@ class Metadata:
 
     def _options(self, wanted: Wanted) -> LoadOptions:
         ttl_ms = NO_TTL if self._ignores_ttl else wanted.ttl_ms
-        return LoadOptions(self._block_size_bytes, ttl_ms, wanted.ttl_action)
+        return LoadOptions(self._block_size_bytes, ttl_ms, wanted.ttl_action, wanted.keeps_permissions)
 
     async def _status(self, component: Missing) -> FoundStatus | None:
         storages, mount_id = self._master.under_storages, component.mount_id
@@ -298,9 +364,22 @@ class Metadata:
     # --- comparing -------------------------------------------------------------------------------------------------
 
     def is_sync_due(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
-        """Return whether the path must be compared with its storage before an access."""
-        interval_ms = self._interval_ms if wanted.interval_ms is None else wanted.interval_ms
-        return self.times.is_due(path, self._master.clock.now_ms(), interval_ms, descendants)
+        """Return whether a path, or its `descendants` in its mount, must be compared before an access."""
+        with self._master.view() as context:
+            return self.revalidation.is_due(context, path, wanted, descendants)
+
+    def is_current(self, path: str) -> bool:
+        """Return whether a maximum age applies to a path, and the namespace is right about it within that age."""
+        with self._master.view() as context:
+            ages, _ = self.revalidation.ages_at(context, path, Wanted())
+            return not (ages.is_interval or self.revalidation.is_due(context, path, Wanted(), Descendants.NONE))
+
+    def use_status(self, context: ReadContext, path: str, wanted: Wanted) -> Ages | None:
+        """Return the ages of a path whose status, if it exists here, is young enough; None if it must be compared."""
+        ages, top = self.revalidation.ages_at(context, path, wanted)
+        if ages is IMMUTABLE and not self.times.is_declared_stale(path, Descendants.NONE):
+            return ages
+        return ages if self.revalidation.use_known(path, top, ages) else None
 
     async def sync(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
         """Compare a path with its storage and apply the differences; return whether the storage answered everything.
@@ -310,24 +389,28 @@ class Metadata:
 
         Raises:   InvalidPath; AccessDenied; NotLeader; Busy; DiskFull: there is no known metadata to continue with.
         """
-        started_ms = self._master.clock.now_ms()
+        started_ms, started_s = self._master.clock.now_ms(), self.revalidation.now_s()
         failed = True
         try:
             failed = await self._sync_path(path, wanted, descendants)
-        except (InvalidPath, AccessDenied, NotLeader, Busy):
-            raise
         except AlluxioError as error:
-            if isinstance(error, DiskFull) and not self._is_loaded(path, descendants):
-                raise
-            wanted.note(error)
-            if not self._health(path).is_away:  # an outage is logged once
-                log.warning("Metadata of %s could not be compared with its under storage: %s", path, error)
+            self._bear(error, path, wanted, descendants)
             return False
         finally:
             self.sync_counts.add(failed=failed, duration_ms=self._master.clock.now_ms() - started_ms)
-        if not failed or not self._remembers_failures:
-            self.times.synced(path, started_ms, descendants)
+        if failed and not self._remembers_failures:
+            self.times.listed(path, Span("", END, started_s), recursive=descendants is Descendants.ALL)
         return not failed
+
+    def _bear(self, error: AlluxioError, path: str, wanted: Wanted, descendants: Descendants) -> None:
+        """Note the error of a comparison if the call can continue with the known metadata; else raise it."""
+        if isinstance(error, (InvalidPath, AccessDenied, NotLeader, Busy)):
+            raise error
+        if isinstance(error, DiskFull) and not self._is_loaded(path, descendants):
+            raise error
+        wanted.note(error)
+        if not self._health(path).is_away:  # an outage is logged once
+            log.warning("Metadata of %s could not be compared with its under storage: %s", path, error)
 
     def _is_loaded(self, path: str, descendants: Descendants) -> bool:
         """Return whether a path and its `descendants` are certain to have been loaded from the storage before."""
@@ -369,18 +452,39 @@ class Metadata:
         with self._master.view() as context:
             below = load_metadata.missing(context, path)
         if below:
-            is_there = await self.load_path(path, wanted)
+            is_there = await self._load_path(path, wanted, even_if_absent=True, is_sync=True)
             return PathResult(changed=int(is_there), compares_children=is_there)
         self._health(path).check(f'"{path}" cannot be compared')  # the lock's holder may hang in the storage
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
-            with self._master.view() as context:
-                ufs_path, mount = context.mounts.resolve(path)
-            found = await self._status(Missing(path, ufs_path, mount.mount_id))
+            asked_s = self.revalidation.now_s()
+            found = await self.status_of(path)
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
+            if decision.change is Change.DELETE and wanted.is_revalidation and self._master.reserved.has_any_in(path):
+                return PathResult()  # the file that a client is writing there will bring it back
             deleted = await self._carry_out(path, decision, found, wanted, lock)
+        if decision.change in (Change.DELETE, Change.RELOAD):
+            self._note_changed(path, asked_s)
+        if decision.change is Change.CONFLICT or (found is None and not decision.compares_children):
+            self.times.whole(path, asked_s)
+        else:
+            self.times.checked(path, asked_s)
         changed = deleted + (decision.change not in (Change.NOTHING, Change.DELETE, Change.CONFLICT))
         return PathResult(changed, deleted, decision.compares_children or decision.change is Change.RELOAD)
+
+    async def _check_path(self, path: str, wanted: Wanted) -> int:
+        """Compare a path, and return how many inodes changed. It is locked only if it differs: most paths do not."""
+        with self._master.view() as context:
+            is_known = lookup(context.tx, path).is_complete
+        if is_known:
+            asked_s = self.revalidation.now_s()
+            found = await self.status_of(path)
+            with self._master.view() as context:
+                is_same = sync_metadata.decide_path(context, path, found).change is Change.NOTHING
+            if is_same:
+                self.times.checked(path, asked_s)
+                return 0
+        return (await self._compare_path(path, wanted)).changed
 
     async def sync_some(self, path: str, cursor: str = "") -> SyncPortion:
         """Compare a part of a path and everything below it, for about a second; the result says where to continue.
@@ -415,14 +519,14 @@ class Metadata:
 
         Paths that only exist in the cluster are kept; conflicts with the storage are logged.
         """
-        is_reload = decision.change is Change.RELOAD
+        is_reload, options = decision.change is Change.RELOAD, self._options(wanted)
         if is_reload and found is not None and await self._replace_file(path, found, wanted, lock):
             return 0
         match decision.change:
             case Change.UPDATE if found is not None:
-                await self._master.write(
-                    None, lambda context: sync_metadata.update(context, path, found), (path,), lock
-                )
+                keeps = wanted.keeps_permissions
+                update = partial(sync_metadata.update, path=path, found=found, keeps_permissions=keeps)
+                await self._master.write(None, update, (path,), lock)
             case Change.STORED if found is not None:
                 await self._master.write(
                     None, lambda context: sync_metadata.mark_stored(context, path, found), (path,), lock
@@ -446,7 +550,6 @@ class Metadata:
                 if found is None:
                     return int(forgotten.deleted)
         if decision.change in (Change.RELOAD, Change.LOAD) and found is not None:
-            options = self._options(wanted)
             await self._master.write(
                 None,
                 lambda context: load_metadata.load_path(context, path, {path: found}, options),
@@ -477,18 +580,77 @@ class Metadata:
             "directory" if found.is_directory else "file",
         )
 
-    async def access(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
-        """Compare the path if due; return whether it was compared, and the storage answered everything."""
-        return self.is_sync_due(path, wanted, descendants) and await self.sync(path, wanted, descendants)
+    async def access(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True) -> bool:
+        """Compare a path and its `descendants` as far as that is due; return whether they are certainly all loaded.
 
-    async def access_existing(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
+        That is so under a maximum age, and under a sync interval that has just passed, if the storage has answered.
+
+        lists  False: the call does not look at the `descendants`; only a sync interval compares them, as in 2.9
+
+        Raises:   like `sync`.
+        """
+        return await self._access(path, wanted, descendants, lists=lists) is True
+
+    async def _access(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool) -> bool | None:
+        """Return whether the storage has answered; None if a sync interval has not passed."""
+        needed = descendants if lists else Descendants.NONE
+        with self._master.view() as context:
+            ages, _ = self.revalidation.ages_at(context, path, wanted, needed)
+            is_due = self.revalidation.is_due(context, path, wanted, descendants if ages.is_interval else needed)
+        is_answered: bool | None = True
+        if ages.is_interval and is_due:
+            return await self.sync(path, wanted, descendants)
+        if ages.is_interval:
+            is_answered = None
+        elif is_due:
+            try:
+                await self.revalidation.ensure(path, wanted, needed)
+            except AlluxioError as error:
+                self._bear(error, path, wanted, needed)
+                is_answered = False
+        if needed is not Descendants.ALL:
+            return is_answered
+        below = self._mounts_below(path)
+        # The recursion reaches the mounts inside others.
+        nearest = [mount for mount in below if not any(paths.is_below(mount, other) for other in below)]
+        answers = [is_answered, *[await self._access(mount, wanted, needed, lists=True) for mount in nearest]]
+        return False if False in answers else None if None in answers else True
+
+    async def access_existing(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True) -> None:
         """Compare the path if due, for an operation that fails if the path does not exist.
 
         Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent.
         """
-        if self.is_sync_due(path, wanted, descendants) and not await self.sync(path, wanted, descendants):
+        if await self._access(path, wanted, descendants, lists=lists) is False:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
+
+    async def access_page(self, path: str, after: str, wanted: Wanted, *, recursive: bool) -> str | None:
+        """Compare the listing of a directory from behind a position as far as that is due, for about one page.
+
+        Returns up to which position the listing may be answered, at most END. None means that directories must be
+        loaded as a whole instead: their listings never expire, or the storage does not answer and old ones may do.
+
+        Raises:   like `sync`.  StorageFailed, after a wait: this part was never listed.
+        """
+        descendants = Descendants.ALL if recursive else Descendants.ONE
+        with self._master.view() as context:
+            ages, _ = self.revalidation.ages_at(context, path, wanted, descendants)
+        if ages is IMMUTABLE:
+            if self.is_sync_due(path, wanted, descendants):
+                await self.sync(path, wanted, descendants)
+            return None
+        began_s = now_s()
+        ensure = partial(self.revalidation.ensure_page, path, after, wanted, self.revalidation.now_s())
+        try:
+            return await ensure(recursive=recursive)
+        except AlluxioError as error:
+            self._bear(error, path, wanted, descendants)
+        if (upto := self.revalidation.known_upto(path, after, recursive=recursive)) > after:
+            return upto
+        if not self._is_loaded(path, Descendants.NONE) or self._knows_all_names(path):
+            return None
+        return await self._health(path).insist(partial(ensure, recursive=recursive), began_s)
 
     async def load_missing(self, path: str, wanted: Wanted, *, even_if_absent: bool) -> None:
         """Load a path that an operation did not find, so that it can be repeated.

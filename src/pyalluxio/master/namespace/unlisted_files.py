@@ -38,6 +38,8 @@ class UnlistedFiles:
             if not create_file.may_be_stored(context, request):
                 return
             mount_id = context.mounts.mount_of(request.path).mount_id
+        if self._metadata.is_current(request.path):
+            return
         now_s = self._master.clock.monotonic_s()
         if now_s < self._silent_until_s.get(mount_id, now_s):
             return

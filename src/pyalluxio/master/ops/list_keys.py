@@ -40,14 +40,21 @@ class KeyPage(Struct):
     unloaded: str | None = None
 
 
-def page(context: ReadContext, request: KeysRequest, *, stops_at_unloaded: bool) -> KeyPage:
+def page(context: ReadContext, request: KeysRequest, *, upto: str | None, loads_from: str | None) -> KeyPage:
     """Return the next entries. The content of directories that the user may not list is left out.
+
+    upto        the last position that may be shown, since the under storage was not asked about later ones
+    loads_from  from this position on, the page ends at a directory whose children were never loaded
 
     Raises:  AccessDenied; FileDoesNotExist: the path is not a directory; InvalidPath.
     """
     top = _directory(context, request.path)
     found, prefix = KeyPage(), request.prefix
-    after = _allowed(context, top, request.after) if request.recursive else _among_children(request.after)
+    after = _allowed(context, top, request.after) if request.recursive else among_children(request.after)
+    # Where the listing continues if the namespace has nothing more to show.
+    rest = None if upto is None or upto >= prefix + LAST else max(after, _allowed(context, top, upto))
+    if upto is not None and upto < prefix:
+        return KeyPage(next=rest)
     if after < prefix:
         after = prefix
         exact = _child(context, top, prefix)
@@ -56,7 +63,8 @@ def page(context: ReadContext, request: KeysRequest, *, stops_at_unloaded: bool)
     walk = KeyOrderWalk(context.tx, top.id, after, recursive=request.recursive)
     for _ in range(EXAMINED_MAX):
         following = walk.next()
-        if following is None or not following[0].startswith(prefix):
+        if following is None or not following[0].startswith(prefix) or (upto is not None and following[0] > upto):
+            found.next = rest
             return found
         if len(found.entries) >= request.count_max:
             break
@@ -65,7 +73,7 @@ def page(context: ReadContext, request: KeysRequest, *, stops_at_unloaded: bool)
             after += LAST if inode.is_directory else ""
             continue
         if inode.is_directory and request.recursive and _may_list(context, inode):
-            if stops_at_unloaded and not inode.direct_children_loaded:
+            if loads_from is not None and after >= loads_from and not inode.direct_children_loaded:
                 found.unloaded = after
                 break
             walk.enter(after, inode)
@@ -95,7 +103,7 @@ def _directory(context: ReadContext, path: str) -> Inode:
     return inode
 
 
-def _among_children(position: str) -> str:
+def among_children(position: str) -> str:
     """Return the position of the child that a position is in."""
     name, slash, _ = position.partition("/")
     return name + slash

@@ -62,11 +62,15 @@ class FoundStatus(Struct, frozen=True, gc=False):
 
 
 class LoadOptions(Struct, frozen=True):
-    """Attributes that the storage does not have: the block size, and the TTL from the request."""
+    """Attributes that the storage does not have: the block size, and the TTL from the request.
+
+    keeps_permissions  a comparison does not change the owner, group and mode of existing paths
+    """
 
     block_size_bytes: int
     ttl_ms: int = NO_TTL
     ttl_action: TtlAction = TtlAction.FREE
+    keeps_permissions: bool = False
 
 
 class Missing(Struct, frozen=True):

@@ -102,10 +102,12 @@ def decide_path(context: ReadContext, path: str, found: FoundStatus | None) -> D
 # --- applying a decision -------------------------------------------------------------------------------------------
 
 
-def update(context: OpContext, path: str, found: FoundStatus) -> None:
+def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissions: bool = False) -> None:
     """Give an inode the owner, group, mode and fingerprint of the under storage.
 
     A deleted one is skipped, and so is the root: its owner is the superuser.
+
+    keeps_permissions  only the fingerprint changes
 
     Source: differs from 2.9 in that the inode keeps its TTL.
     """
@@ -115,6 +117,8 @@ def update(context: OpContext, path: str, found: FoundStatus) -> None:
     acl = inode.acl
     mode = acl.mode if found.mode is None else shared_mode(found.mode, context.mounts.mount_of(path))
     owner, group = found.owner or acl.owner, found.group or acl.group
+    if keeps_permissions:
+        owner, group, mode = acl.owner, acl.group, acl.mode
     text = found.fingerprint or inode.ufs_fingerprint
     if (owner, group, mode, text) == (acl.owner, acl.group, acl.mode, inode.ufs_fingerprint):
         # Otherwise every sync would update a directory that is stored but does not count as persisted.

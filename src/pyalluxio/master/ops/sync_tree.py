@@ -345,7 +345,7 @@ class _Chunk:
             case Change.NOTHING:
                 return
             case Change.UPDATE:
-                sync_metadata.update(context, path, found)
+                sync_metadata.update(context, path, found, keeps_permissions=self._options.keeps_permissions)
             case Change.STORED:
                 sync_metadata.mark_stored(context, path, found)
             case Change.RELOAD if not inode.is_directory:

@@ -43,7 +43,7 @@ class AttributeCalls:
             return messages.SetAttributePResponse()
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
-        await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants)
+        await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
         try:
             await self._master.change(call.user, wanted)
         except DirectoryVanished:
@@ -60,7 +60,7 @@ class AttributeCalls:
         self._master.check_serving()
         with self._master.view(call.user) as context:
             checks.existing(context, path, bits=WRITE)
-        self._metadata.times.trust(path, self._master.clock.now_ms())
+        self._metadata.trust(path)
         return messages.SetAttributePResponse()
 
     def _set_attribute_request(self, path: str, options: Any, call: Call) -> SetAttributeRequest:

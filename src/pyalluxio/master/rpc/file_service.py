@@ -26,6 +26,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.renames import rename
+from pyalluxio.master.namespace.storage_findings import Loading
 from pyalluxio.master.namespace.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.namespace.unlisted_files import UnlistedFiles
@@ -35,6 +36,7 @@ from pyalluxio.master.ops import (
     create_protocol,
     create_small_file,
     get_new_block_id,
+    get_status,
     hidden_files,
     lost_files,
 )
@@ -45,6 +47,7 @@ from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.attribute_calls import AttributeCalls
@@ -93,8 +96,15 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._unlisted = UnlistedFiles(master, metadata)
         self._syncs = SyncTasks(metadata)
 
-    async def _sync(self, request: Any, path: str, descendants: Descendants = Descendants.ONE) -> None:
-        await self._metadata.access(path, requests.metadata_wanted(request.options.commonOptions), descendants)
+    async def _sync(self, request: Any, path: str, write_type: WriteType) -> None:
+        """Compare a path that is to be created, if that is due."""
+        wanted = requests.metadata_wanted(request.options.commonOptions)
+        if not (write_type.is_through or write_type.is_async) and self._metadata.revalidation.has_max_age(path):
+            # What never reaches the storage costs no request, unless a file that it may have lost is in the way.
+            with self._master.view() as context:
+                if not get_status.exists(context, path):
+                    wanted = replace(wanted, loading=Loading.NEVER)
+        await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
 
     # --- creating --------------------------------------------------------------------------------------------------
 
@@ -108,7 +118,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             loading = requests.metadata_wanted(request.options.commonOptions)
             is_looked_up = await self._prepare_through(call.user, creation, loading)
         else:
-            await self._sync(request, creation.path)
+            await self._sync(request, creation.path, creation.write_type)
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
@@ -247,7 +257,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     async def create_directory(self, request: Any, call: Call) -> Any:
         wanted = requests.create_directory_request(request)
-        await self._sync(request, wanted.path)
+        await self._sync(request, wanted.path, wanted.write_type)
         try:
             with self._metadata.creating(wanted.path, is_directory=True):
                 await self._master.change(call.user, wanted)
@@ -288,13 +298,15 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
             if move is not None and move.replaces_file:
                 self._overwritten.completed(move.new_path)
-            self._metadata.absent.forget(wanted.path if move is None else move.new_path)
+            if move is not None:
+                self._metadata.wrote(move.new_path)
         elif wanted.file_id is not None and self._targets.target_of(wanted.file_id, wanted.path) is not None:
             move = requests.rename_request(request.options.nextRename)
             await self._targets.complete(call.user, wanted, move)
-            self._metadata.absent.forget(move.new_path)
+            self._metadata.wrote(move.new_path)
         elif not await self._targets.complete_in_place(call.user, wanted):
             await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
+        self._metadata.wrote(wanted.path)
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
         return messages.CompleteFilePResponse(tookXattr=True) if wanted.xattr else messages.CompleteFilePResponse()

@@ -1,15 +1,19 @@
-"""Answers a ListStatusPartial that asks for keys. Directories are loaded as the listing reaches them."""
+"""Answers a ListStatusPartial that asks for keys. The under storage is asked only as far as the page reaches."""
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage_findings import Loading
+from pyalluxio.master.namespace.sync_times import END
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
+from pyalluxio.ufs.key_order import LAST, just_before
 from pyalluxio.wire.gen import key_listing_pb2
 
 
@@ -24,19 +28,40 @@ def request_of(path: str, keys: Any, *, recursive: bool) -> KeysRequest:
 
 
 async def page(
-    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted | None
+    master: FileSystemMaster,
+    metadata: Metadata,
+    user: str,
+    request: KeysRequest,
+    wanted: Wanted,
+    load: Callable[[], Awaitable[object]],
 ) -> KeyPage:
-    """Return a page, which ends at the first directory that had to be loaded.
+    """Return a page, which ends where the storage's page does, or at the first directory that had to be loaded.
 
-    wanted  None: nothing is loaded
+    load  loads the children of the listed directory, for storages that are not asked page by page
 
-    Raises:  like `list_keys.page`.
+    Raises:  like `list_keys.page`.  StorageFailed: this part was never listed, and its storage does not answer.
     """
-    if wanted is not None and request.recursive:
-        await _load_way(master, metadata, user, request, wanted)
+    after = request.after if request.recursive else list_keys.among_children(request.after)
+    if after < request.prefix:
+        after = max(after, just_before(request.prefix))
     with master.view(user) as context:
-        found = list_keys.page(context, request, stops_at_unloaded=wanted is not None)
-    if found.unloaded is not None and wanted is not None:
+        mounts = [f"{paths.relative(mount.path, request.path)}/" for mount in context.mounts.below(request.path)]
+    # Each mount has its own storage and ages, so a recursive page stays within one.
+    mounts = mounts if request.recursive else []
+    inside = max((at for at in mounts if at <= after < at + LAST), default="")
+    next_mount = min((at for at in mounts if at > after), default=None)
+    listed = paths.join(request.path, inside[:-1]) if inside else request.path
+    reached = await metadata.access_page(listed, after[len(inside) :], wanted, recursive=request.recursive)
+    ends = (None if reached in (None, END) else f"{inside}{reached}", inside and inside + LAST, next_mount)
+    loads = wanted.loading is not Loading.NEVER
+    if reached is None and loads:
+        await load()
+        if request.recursive:
+            await _load_way(master, metadata, user, request, wanted)
+    loads_from = None if not loads else "" if reached is None else next_mount
+    with master.view(user) as context:
+        found = list_keys.page(context, request, upto=min(filter(None, ends), default=None), loads_from=loads_from)
+    if found.unloaded is not None:
         below = paths.join(request.path, found.unloaded.removesuffix("/"))
         await metadata.load_children(below, wanted, recursive=False, always=False)
         with master.view(user) as context:

@@ -10,6 +10,7 @@ from pyalluxio import path as paths
 from pyalluxio.conf.masked import masked, shown_option
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.entries import UfsMode
+from pyalluxio.master.namespace import max_ages
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
@@ -45,7 +46,7 @@ class MountCalls:
         wanted = _mount_request(request, "Mount", call, request.ufsPath, remount=request.options.remount)
         if self._master.is_done(wanted.operation_id):
             return messages.MountPResponse()
-        await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE)
+        await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE, lists=False)
         operation = Operation(mount.plan, mount.run, is_long=True)
         await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         self._metadata.absent.forget(wanted.path)
@@ -120,6 +121,7 @@ class MountCalls:
 def _mount_request(request: Any, name: str, call: Call, ufs_uri: str, *, remount: bool = False) -> MountRequest:
     options = request.options
     path = paths.parse(request.alluxioPath)
+    max_ages.check_options(dict(options.properties))
     return MountRequest(
         path=path,
         ufs_uri=ufs_uri,

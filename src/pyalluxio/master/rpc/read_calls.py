@@ -8,18 +8,25 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from functools import partial
 from itertools import islice
 from typing import Any
+
+from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.master.namespace import lost_versions
 from pyalluxio.master.namespace.consistency import Consistency
+from pyalluxio.master.namespace.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
+from pyalluxio.master.namespace.storage_findings import Loading
+from pyalluxio.master.namespace.sync_times import END
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, get_status, list_status
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.list_status import PartialList, PartialListRequest
 from pyalluxio.master.ops.lost_files import HidesStoredVersion
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc import info_bytes, key_pages
@@ -28,10 +35,12 @@ from pyalluxio.master.rpc.info_bytes import InfoBytes
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs.key_order import LAST, before_by_name, just_before
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
-NEVER, ALWAYS = messages.NEVER, messages.ALWAYS
+NEVER, ONCE, ALWAYS = messages.NEVER, messages.ONCE, messages.ALWAYS
 MakeInfo = Callable[..., bytes]
 # Statuses of files with many blocks are large; clients refuse messages of more than some MB.
 MESSAGE_BYTES_MAX = 3 << 20
@@ -51,25 +60,30 @@ class ReadCalls:
     def get_status(self, request: Any, call: Call) -> Any:
         path = paths.parse(request.path)
         options = request.options
-        wanted = requests.metadata_wanted(options.commonOptions)
-        if self._metadata.is_sync_due(path, wanted, Descendants.NONE):
-            return self._synced_status(path, wanted, options, call)
+        wanted = _wanted(options)
         try:
-            return self._status(path, options, call)
+            data = self._status(path, options, call, wanted)
         except HidesStoredVersion:
             return self._reverted_status(path, options, call)
-        except FileDoesNotExist:
-            if options.loadMetadataType == NEVER:
-                raise
-            return self._loaded_status(path, wanted, options, call)
+        except (FileDoesNotExist, InvalidPath):
+            data = None  # absence has a shorter maximum age, or was never checked
+        return self._synced_status(path, wanted, options, call) if data is None else data
 
-    def _status(self, path: str, options: Any, call: Call) -> Any:
+    def _status(self, path: str, options: Any, call: Call, if_young: Wanted | None = None) -> Any:
+        """Return the status of a path; with `if_young`, None if it is too old for that access."""
         has_mode = options.HasField("accessMode")
         opens = has_mode and bool(bits_of(options.accessMode) & READ)
         make = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
         with self._master.view(call.user, make) as context:
+            if if_young is None:
+                ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+            elif (young := self._metadata.use_status(context, path, if_young)) is None:
+                return None
+            else:
+                ages = young
             data: bytes = get_status.run(context, path, opens=opens)
-        return data
+        # The reply cache keeps only replies that are serialized already.
+        return data if ages.may_reuse else messages.GetStatusPResponse.FromString(data)
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
         """Return the status of a file that is being opened, and record the access."""
@@ -77,7 +91,7 @@ class ReadCalls:
         return self._infos.make(context, inode, path, exclude_mount_info=exclude_mount_info)
 
     async def _synced_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
-        is_answered = await self._metadata.sync(path, wanted, Descendants.NONE)
+        is_answered = await self._metadata.access(path, wanted, Descendants.NONE)
         try:
             return self._status(path, options, call)
         except HidesStoredVersion:
@@ -102,9 +116,9 @@ class ReadCalls:
         except InvalidPath:
             return messages.ExistsPResponse(exists=False)
         options = request.options
-        wanted = requests.metadata_wanted(options.commonOptions)
+        wanted = _wanted(options)
         try:
-            was_synced = await self._metadata.access(path, wanted, Descendants.ONE)
+            was_synced = await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
             if self._exists(path, call):
                 return messages.ExistsPResponse(exists=True)
             if was_synced or options.loadMetadataType == NEVER:
@@ -158,7 +172,7 @@ class ReadCalls:
     async def needs_sync(self, request: Any, call: Call) -> Any:
         """Make the next access to the path compare it with the under storage."""
         self._master.check_serving()
-        self._metadata.times.declare_stale(paths.parse(request.path), self._master.clock.now_ms())
+        self._metadata.declare_stale(paths.parse(request.path))
         return messages.NeedsSyncResponse()
 
     # --- listings --------------------------------------------------------------------------------------------------
@@ -200,29 +214,45 @@ class ReadCalls:
         if request.options.HasField("keys"):
             return await self._list_keys(paths.parse(request.path), request.options.keys, request.options.options, call)
         wanted = requests.partial_list_request(request)
-        await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
-        with self._master.view(call.user) as context:
-            found = list_status.partial(context, wanted)
+        found = await self._batch_by_pages(wanted, request.options.options, call)
+        if found is None:
+            await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
+            with self._master.view(call.user) as context:
+                found = list_status.partial(context, wanted)
         return messages.ListStatusPartialPResponse(
             fileInfos=[file_info_message(info) for info in found.infos],
             isTruncated=found.is_truncated,
             fileCount=found.file_count,
         )
 
+    async def _batch_by_pages(self, request: PartialListRequest, options: Any, call: Call) -> PartialList | None:
+        """Return a batch of a directory's children, for which the storage lists only the pages that it reaches.
+
+        None: the whole listing is needed. So it is for the first batch of an unknown directory, which reports its size.
+        """
+        wanted = _wanted(options)
+        with self._master.view(call.user) as context:
+            start = _name_before(context, request)
+            ages, _ = self._metadata.revalidation.ages_at(context, request.path, wanted, Descendants.ONE)
+        if start is None or ages is IMMUTABLE:
+            return None
+        upto: str | None = max(start, just_before(request.prefix[1:]))
+        while upto is not None:
+            upto = await self._metadata.access_page(request.path, upto, wanted, recursive=False)
+            with self._master.view(call.user) as context:
+                found = list_status.partial(context, request)
+            if upto is not None and upto >= _position_needed(request, found, start):
+                return found
+        return None
+
     async def _list_keys(self, path: str, keys: Any, options: Any, call: Call) -> Any:
-        """Return a page of keys. Only the first one compares metadata, if that is due.
+        """Return a page of keys.
 
         Raises:   StorageFailed: a directory was never listed, and its under storage does not answer.
         """
-        request = key_pages.request_of(path, keys, recursive=options.recursive)
-        wanted = requests.metadata_wanted(options.commonOptions)
-        if request.recursive and not request.after:
-            await self._metadata.access(path, wanted, Descendants.ALL)
-        if request.after:
-            options.commonOptions.syncIntervalMs = -1
-        await self._prepare_listing(path, False, options, call)
-        loading = None if options.loadMetadataType == NEVER else wanted
-        found = await key_pages.page(self._master, self._metadata, call.user, request, loading)
+        request, wanted = key_pages.request_of(path, keys, recursive=options.recursive), _wanted(options)
+        load = partial(self._load_listing, path, False, wanted, options, call)
+        found = await key_pages.page(self._master, self._metadata, call.user, request, wanted, load)
         return messages.ListStatusPartialPResponse(keys=key_pages.message_of(found, keys))
 
     async def _prepare_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
@@ -230,21 +260,58 @@ class ReadCalls:
 
         Raises:   StorageFailed: it would be incomplete.
         """
-        wanted = requests.metadata_wanted(options.commonOptions)
+        wanted = _wanted(options)
         descendants = Descendants.ALL if recursive else Descendants.ONE
-        if await self._metadata.access(path, wanted, descendants) or options.loadMetadataType == NEVER:
-            return wanted.unanswered
+        if not await self._metadata.access(path, wanted, descendants) and options.loadMetadataType != NEVER:
+            await self._load_listing(path, recursive, wanted, options, call)
+        return wanted.unanswered
+
+    async def _load_listing(self, path: str, recursive: bool, wanted: Wanted, options: Any, call: Call) -> None:
+        """Load the directories of a listing that were never loaded. Raises StorageFailed."""
         always = options.loadMetadataType == ALWAYS
         with self._master.view(call.user) as context:
             inode = lookup(context.tx, path).inode
         if inode is None:
             await self._metadata.load_missing(path, wanted, even_if_absent=always)
         elif inode.is_directory and inode.direct_children_loaded and not recursive and not always:
-            return wanted.unanswered
+            return
         await self._metadata.load_children(
             path, wanted, recursive=recursive, always=always or options.disableAreDescendantsLoadedCheck
         )
-        return wanted.unanswered
+
+
+def _wanted(options: Any) -> Wanted:
+    """Return how a call with a type of loading uses the under storage."""
+    wanted = requests.metadata_wanted(options.commonOptions)
+    return wanted if options.loadMetadataType == ONCE else replace(wanted, loading=Loading(options.loadMetadataType))
+
+
+def _name_before(context: ReadContext, request: PartialListRequest) -> str | None:
+    """Return the name of the child after which a batch begins, "" for the first; None if pages do not help."""
+    if request.recursive or request.offset_count or "/" in request.prefix[1:] or "." in request.prefix[1:2]:
+        return None
+    try:
+        directory = lookup(context.tx, request.path).inode
+    except InvalidPath:
+        return None
+    if directory is None or not directory.is_directory:
+        return None
+    name = (request.start_after or "").removeprefix(request.path.rstrip("/") + "/")
+    if request.offset_id is not None:
+        child = context.tx.get(INODES, request.offset_id)
+        name = child.name if child is not None and child.parent_id == directory.id else ""
+    if "/" in name or name in (".", ".."):
+        return None
+    return name if name or request.prefix[1:] or directory.direct_children_loaded else None
+
+
+def _position_needed(request: PartialListRequest, batch: PartialList, start: str) -> str:
+    """Return up to which position the storage must have been listed for a batch to be right."""
+    if not batch.is_truncated:
+        return request.prefix[1:] + LAST if request.prefix[1:] else END
+    last = batch.infos[-1].name if batch.infos else start
+    # Batches are sorted by name, and the storage by key: there, a directory `a` comes after the file `a-b`.
+    return max((f"{name}/" for name in before_by_name(last) if name > start), default=last)
 
 
 class ListingMessage:
