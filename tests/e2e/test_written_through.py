@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,7 +15,8 @@ from botocore.exceptions import ClientError
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import Aborted, AlreadyExists
-from tests.e2e import cluster, proxy
+from pyalluxio.fsspec import AlluxioFileSystem
+from tests.e2e import cluster, mounted, proxy
 from tests.e2e.proxy import refused
 from tests.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.s3_server import S3Server, s3_server
@@ -66,6 +69,47 @@ def setting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Setting]:
         bucket = service.new_bucket()
         fs.mount(f"/{bucket}", f"s3://{bucket}/", properties=S3Server(odd.endpoint).options)
         yield Setting(bucket, service, odd, {**servers.client, **THROUGH}, fs, endpoint.s3())
+
+
+def writer_of(setting: Setting, way: str, stack: ExitStack, folder: Path) -> Callable[[str, bytes], object]:
+    top, fs = f"/{setting.bucket}", setting.fs
+
+    def stream(key: str, data: bytes) -> None:
+        with fs.open(f"{top}/{key}", "wb", recursive=True) as file:
+            file.write(data)
+
+    if way == "mount":
+        here = stack.enter_context(mounted.host(folder, setting.client)).mount().here / setting.bucket
+        (here / "cost-mount").mkdir()
+        return lambda key, data: (here / key).write_bytes(data)
+    spec = AlluxioFileSystem(properties=setting.client)
+    return {
+        "bytes": lambda key, data: fs.write_bytes(f"{top}/{key}", data, recursive=True, overwrite=True),
+        "stream": stream,
+        "fsspec": lambda key, data: spec.pipe_file(f"{top}/{key}", data),
+        "endpoint": lambda key, data: setting.s3.put_object(Bucket=setting.bucket, Key=key, Body=data),
+    }[way]
+
+
+@pytest.mark.parametrize(
+    "way", ["bytes", "stream", "fsspec", "endpoint", pytest.param("mount", marks=mounted.needs_fuse)]
+)
+def test_a_small_object_costs_one_request(setting: Setting, way: str, tmp_path: Path) -> None:
+    """Each further request adds the bucket's latency to every chunk of an array and every file of a partition."""
+    keys = [f"cost-{way}/{number}" for number in range(OBJECTS)]
+    with ExitStack() as stack:
+        write = writer_of(setting, way, stack, tmp_path)
+        for data in (b"new", b"replaced"):
+            write(f"cost-{way}/first", data)  # connects, and learns of the folder and the service
+            setting.odd.requests.clear()
+            for key in keys:
+                write(key, data)
+            sent = [(request.method, request.path) for request in setting.odd.requests]
+            # The listing of the folder may expire meanwhile.
+            listings = [each for each in sent if each[0] == "GET" and each[1].rstrip("/") == f"/{setting.bucket}"]
+            assert [each for each in sent if each not in listings] == [("PUT", f"/{setting.bucket}/{k}") for k in keys]
+            assert len(listings) <= 2
+    assert setting.read(keys[0]) == b"replaced"
 
 
 def test_the_bucket_decides_who_creates_a_key(setting: Setting) -> None:
