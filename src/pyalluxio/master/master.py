@@ -48,6 +48,7 @@ from pyalluxio.master.persist.given_up_files import GivenUpFiles
 from pyalluxio.master.persist.overflowed_blocks import OverflowedBlocks
 from pyalluxio.master.persist.persistence import Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
+from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.replication.replication import Replication
 from pyalluxio.master.replication.worker_calls import WorkerCalls
 from pyalluxio.master.restarting_task import restarted
@@ -260,7 +261,8 @@ class Master:
             WorkerCalls(options),
             conf.duration_ms("alluxio.master.replication.check.interval"),
         )
-        self.given_up_files = GivenUpFiles(self.file_system)
+        self.target_writes = TargetWrites(self.file_system, self.metadata.resync)
+        self.given_up_files = GivenUpFiles(self.file_system, self.target_writes)
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
         self._tasks: set[asyncio.Task[None]] = set()

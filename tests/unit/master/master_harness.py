@@ -20,7 +20,6 @@ from pyalluxio.journal.entries import FeatureLevelEntry, PrimacyMarker
 from pyalluxio.journal.node import CommittedEntry, EntryKind, LogPosition, Role, RoleChange
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.master.master import Master
-from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
 from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
 from pyalluxio.master.rpc.file_worker_service import FileSystemMasterWorkerService
@@ -361,7 +360,6 @@ class Harness:
         self.master = Master(conf, disk.store, self.journal, groups, disk.clock, OWNER, self.fatal.append)  # type: ignore[arg-type]
         self.journal.master = self.master
         infos = InfoBytes(self.master.block_master.registry.offered)
-        targets = TargetWrites(self.master.file_system, self.master.metadata.resync)
         self.service = FileSystemMasterClientService(
             self.master.file_system,
             self.master.metadata,
@@ -369,10 +367,10 @@ class Harness:
             self.master.loads,
             self.master.jobs,
             self.master.is_readable,
-            targets,
+            self.master.target_writes,
         )
         self.workers = FileSystemMasterWorkerService(
-            self.master.file_system, self.master.persistence, self.master.pinned_files, targets
+            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.target_writes
         )
         self.blocks = BlockMasterWorkerService(self.master.block_master, FakeMetrics())
 

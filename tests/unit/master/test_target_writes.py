@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AlreadyExists, FileDoesNotExist, InvalidArgument
+from pyalluxio.master.ops import live_writers
 from pyalluxio.master.persist import publications
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -90,21 +91,27 @@ async def test_the_next_leader_looks_at_the_key(*, is_replaced: bool) -> None:
     disk.check()
 
 
-@pytest.mark.parametrize("leader_changes", [False, True])
-async def test_the_object_of_a_dead_worker_is_noticed(monkeypatch: pytest.MonkeyPatch, *, leader_changes: bool) -> None:
+@pytest.mark.parametrize("end", ["the lease ends", "the writer gives up", "the writer is dead"])
+async def test_the_object_of_a_dead_worker_is_noticed(monkeypatch: pytest.MonkeyPatch, end: str) -> None:
     """The namespace would keep a version that the bucket no longer has."""
     disk = bucket()
     async with disk.master() as cluster:
         info = await hidden(cluster)
         await store(cluster)
-        if not leader_changes:
+        if end == "the lease ends":
             monkeypatch.setattr(publications, "SILENT_S", 0.01)
         await send(cluster, BEGIN, info)
-        if not leader_changes:
+        if end == "the lease ends":
             await eventually(lambda: length_here(cluster), len(NEW))
             return
     async with disk.master() as cluster:
-        await cluster.delete(info.path, unfinishedFileId=info.fileId)
+        assert await length_here(cluster) != len(NEW)
+        if end == "the writer gives up":
+            await cluster.delete(info.path, unfinishedFileId=info.fileId)
+        else:
+            disk.clock.ms += 2 * live_writers.WITHOUT_RENEWAL_MS
+            cluster.master.given_up_files.add(info.fileId)
+            await cluster.master.given_up_files.delete()
         assert await length_here(cluster) == len(NEW)
 
 

@@ -26,6 +26,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.published_files import Content
 from pyalluxio.master.ops import live_writers, ttl_expire, write_through
 from pyalluxio.master.ops.ttl_expire import Due
+from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.path import is_temporary
 from pyalluxio.retry import RetryPolicy
 
@@ -48,8 +49,9 @@ class Remains(Struct, frozen=True):
 class GivenUpFiles:
     """The files to delete, in the order of their next attempts."""
 
-    def __init__(self, master: FileSystemMaster) -> None:
+    def __init__(self, master: FileSystemMaster, targets: TargetWrites) -> None:
         self._master = master
+        self._targets = targets
         self._waiting: dict[int, Remains | None] = {}  # by inode id; None: the inode still exists
         self._has_some = asyncio.Event()
         self._looked_until_ms = 0  # TTLs that expired before this time are processed
@@ -162,11 +164,14 @@ class GivenUpFiles:
         return bool(failing)
 
     async def _delete_inode(self, due: Due) -> None:
+        target = self._targets.target_of(due.inode_id, due.path)
         try:
             await self._master.delete(None, due.delete_request(), lambda context: ttl_expire.is_due(context, due))
         except FileDoesNotExist:
             return
         _log_deleted(due.path)
+        if target is not None:
+            await self._targets.compare(target)
 
     async def _delete_object(self, remains: Remains) -> None:
         master, path = self._master, remains.path

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyalluxio.master.master import Master
-from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc import file_service
 from pyalluxio.master.rpc.audited_calls import ADMINISTRATION, Audited
 from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
@@ -15,17 +14,11 @@ from pyalluxio.web.job_actions import Audit, without_audit
 from pyalluxio.wire.handlers import Handler, handlers_of
 
 
-def file_handlers(master: Master, targets: TargetWrites | None = None) -> list[Handler]:
+def file_handlers(master: Master) -> list[Handler]:
     """Return the handlers of `FileSystemMasterClientService`."""
     infos = InfoBytes(master.block_master.registry.offered)
     service = FileSystemMasterClientService(
-        master.file_system,
-        master.metadata,
-        infos,
-        master.loads,
-        master.jobs,
-        master.is_readable,
-        targets or TargetWrites(master.file_system, master.metadata.resync),
+        master.file_system, master.metadata, infos, master.loads, master.jobs, master.is_readable, master.target_writes
     )
     handlers = handlers_of(file_service.SERVICE, service)
     if master.conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0:

@@ -25,7 +25,6 @@ from pyalluxio.master.cluster.masters import MetaMasterMasterService
 from pyalluxio.master.jobs.official_jobs import OfficialJobs
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore import snapshot_fetch
-from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc import (
     configuration_service,
     file_worker_service,
@@ -132,8 +131,9 @@ def handlers(parts: Parts) -> list[Handler]:
         parts.numbers,
         clear=lambda: clear_counters(master),
     )
-    targets = TargetWrites(master.file_system, master.metadata.resync)
-    workers = FileSystemMasterWorkerService(master.file_system, master.persistence, master.pinned_files, targets)
+    workers = FileSystemMasterWorkerService(
+        master.file_system, master.persistence, master.pinned_files, master.target_writes
+    )
     jobs = JobMasterClientService(master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms)
     of_blocks = BlockMasterClientService(blocks, master.file_system.check_superuser)
     of_meta = handlers_of(meta_service.SERVICE, meta)
@@ -151,7 +151,7 @@ def handlers(parts: Parts) -> list[Handler]:
     ]
     return [
         *version_handlers(master, parts.members, parts.refusal),
-        *file_handlers(master, targets),
+        *file_handlers(master),
         *master.calls.guarded(of_the_leader),
         *of_workers(
             "alluxio.grpc.block.BlockMasterWorkerService",
