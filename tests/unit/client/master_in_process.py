@@ -63,6 +63,7 @@ async def copy_to_cluster(
 ) -> int:
     """Take the place of the function that reads and writes through workers."""
     master, defaults, length = cast(_Client, fs._master), fs.defaults, source.size_bytes
+    wanted.pop("renamed", None)  # it only concerns the worker
     options = request_options.create_file(defaults, recursive=True, **wanted)
     created, *_ = await master.create_file(target, options)
     await storage_of(created.ufs_path).put(plain(created.ufs_path), bytes(length))
