@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from pyalluxio.ids import NO_PARENT_ID
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
-from pyalluxio.master.ops import older_version, persist_done
+from pyalluxio.master.ops import object_attributes, older_version, persist_done
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.forget_vanished import Forgotten, forget, is_under_way
@@ -22,13 +22,14 @@ from pyalluxio.master.ops.mount import shared_mode
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import fingerprint as fingerprints
+from pyalluxio.ufs.attributes import AS_OF
 
 
 class Change(Enum):
     """What happens to the inode itself."""
 
     NOTHING = "nothing"
-    UPDATE = "update"  # owner, group, mode and fingerprint become those of the storage
+    UPDATE = "update"  # owner, group, mode and fingerprint become those of the storage; see `object_attributes`
     DELETE = "delete"  # with everything below it that was stored, in the namespace only
     RELOAD = "reload"  # DELETE, and then load it again
     LOAD = "load"  # there is no inode yet
@@ -64,6 +65,8 @@ def decide(inode: Inode | None, found: FoundStatus | None, *, holds_mount_point:
     if not inode.is_directory and is_under_way(inode):
         return NOTHING
     if has_content and here is not None and there is not None and here.matches_metadata(there):
+        if found is not None and object_attributes.are_outdated_by(inode, found.last_modified_ms):
+            return Decision(Change.UPDATE)
         return Decision(Change.NOTHING, compares_children=inode.is_directory)
     if inode.is_directory and (holds_mount_point or (found is not None and found.is_directory)):
         is_updated = inode.parent_id != NO_PARENT_ID and found is not None and found.is_directory
@@ -114,6 +117,8 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
     inode = lookup(context.tx, path).inode
     if inode is None or inode.parent_id == NO_PARENT_ID:
         return
+    if object_attributes.are_outdated_by(inode, found.last_modified_ms):
+        object_attributes.record(context, inode, {AS_OF: object_attributes.OUTDATED})
     acl = inode.acl
     mode = acl.mode if found.mode is None else shared_mode(found.mode, context.mounts.mount_of(path))
     owner, group = found.owner or acl.owner, found.group or acl.group

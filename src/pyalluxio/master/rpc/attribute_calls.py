@@ -7,6 +7,7 @@ from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
+from pyalluxio.master.namespace.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata
@@ -20,6 +21,7 @@ from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.call_ids import call_id
 from pyalluxio.master.rpc.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
+from pyalluxio.ufs.attributes import TAGS
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
@@ -29,6 +31,7 @@ class AttributeCalls:
 
     _master: FileSystemMaster
     _metadata: Metadata
+    _objects: ObjectAttributes
 
     async def set_attribute(self, request: Any, call: Call) -> Any:
         # Held here: protobuf creates an object for a nested message whenever none is alive.
@@ -44,6 +47,8 @@ class AttributeCalls:
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
         await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
+        if TAGS in wanted.xattr and not wanted.recursive:
+            wanted = await self._objects.before_change(call.user, wanted)
         try:
             await self._master.change(call.user, wanted)
         except DirectoryVanished:

@@ -22,6 +22,7 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.loads import Loads
 from pyalluxio.master.namespace import empty_prefixes, lost_versions
+from pyalluxio.master.namespace.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.path_times import Descendants
@@ -92,6 +93,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._metadata = metadata
         self._infos = infos
         self._writers = Writers()
+        self._objects = ObjectAttributes(master)
         self._overwritten = OverwrittenFiles(master, metadata)
         self._unlisted = UnlistedFiles(master, metadata)
         self._syncs = SyncTasks(metadata)

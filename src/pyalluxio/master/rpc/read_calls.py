@@ -19,6 +19,7 @@ from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.master.namespace import lost_versions
 from pyalluxio.master.namespace.consistency import Consistency
 from pyalluxio.master.namespace.max_ages import IMMUTABLE
+from pyalluxio.master.namespace.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.storage_findings import Loading
@@ -54,12 +55,34 @@ class ReadCalls:
     _master: FileSystemMaster
     _metadata: Metadata
     _infos: InfoBytes
+    _objects: ObjectAttributes
 
     # --- one path --------------------------------------------------------------------------------------------------
 
     def get_status(self, request: Any, call: Call) -> Any:
         path = paths.parse(request.path)
         options = request.options
+        reply = self._young_status(path, options, call)
+        if options.withObjectAttributes and (asyncio.iscoroutine(reply) or self._lacks_attributes(path, options)):
+            return self._described_status(reply, path, options, call)
+        return reply
+
+    def _lacks_attributes(self, path: str, options: Any) -> bool:
+        with self._master.view() as context:
+            ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+            return self._objects.are_due(context, path, again=options.withObjectTags or not ages.known_s)
+
+    async def _described_status(self, reply: Any, path: str, options: Any, call: Call) -> Any:
+        """Return a status with the attributes that the file has in its bucket; `reply` is the one without them."""
+        if asyncio.iscoroutine(reply):
+            reply = await reply
+        if not self._lacks_attributes(path, options):
+            return reply
+        await self._objects.load(path, with_tags=options.withObjectTags)
+        data = self._status(path, options, call)
+        return messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data  # not for reuse
+
+    def _young_status(self, path: str, options: Any, call: Call) -> Any:
         wanted = _wanted(options)
         try:
             data = self._status(path, options, call, wanted)

@@ -45,6 +45,7 @@ class Settings(NamedTuple):
             limits_bucket_names=conf.boolean(_KEY + "bucket.naming.restrictions.enabled"),
             upload_ttl_ms=conf.duration_ms(_KEY + "multipart.upload.cleaner.timeout") if cleans else UPLOAD_TTL_MS,
             domains=hosts.domains_of(conf.items(hosts.DOMAINS)),
+            reads_attributes=conf.boolean(_KEY + "object.attributes.enabled"),
         )
 
     @property
