@@ -101,6 +101,7 @@ async def run_all(invocation: Invocation, chosen: list[test.Run], directory: str
         configuration=invocation.configuration(),
         only_workers=[worker] if worker else (),
         unreachable_max_ms=UNREACHABLE_MAX_MS,
+        may_fall_back=False,
     )
     async with await connecting as fs:
         for run in chosen:

@@ -69,7 +69,8 @@ class Copies:
                     await self._files.pop(name).close()
                     del self._uses[name]
                 self._files[user] = await AsyncFileSystem.connect(
-                    configuration=self._conf.with_overrides({"alluxio.security.login.username": user} if user else {})
+                    configuration=self._conf.with_overrides({"alluxio.security.login.username": user} if user else {}),
+                    may_fall_back=False,
                 )
                 self._uses[user] = 0
             files = self._files[user]

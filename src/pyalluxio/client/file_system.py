@@ -41,6 +41,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as pb
 if TYPE_CHECKING:
     from pyalluxio.client.admin.jobs import Jobs
     from pyalluxio.client.masters.outage import Outage
+    from pyalluxio.client.read.fallback import Fallback
     from pyalluxio.client.trees import Progress
     from pyalluxio.conf import Configuration
 
@@ -61,6 +62,7 @@ class AsyncFileSystem(PathCalls):
         only_workers: Collection[str] = (),
         unreachable_max_ms: int | None = None,
         outage: Outage | None = None,
+        may_fall_back: bool = True,
     ) -> AsyncFileSystem:
         """Return a file system for the masters that `target` names, else the configuration.
 
@@ -72,6 +74,8 @@ class AsyncFileSystem(PathCalls):
         only_workers:        read and write through these workers only: `host:port` as reports show them.
         unreachable_max_ms:  give up earlier than `alluxio.user.rpc.retry.max.duration` while no master answers at all.
         outage:              records how long calls have been looking for a master.
+        may_fall_back:       heed `alluxio.user.ufs.fallback.enabled`. Programs that act for other users must not: the
+                             under storage does not know the permissions of those.
 
         Raises:   Unavailable: no leader in time. Without defaults to fetch, the first call raises it instead.
         """
@@ -88,16 +92,24 @@ class AsyncFileSystem(PathCalls):
             configuration, addresses, rpc_options, unreachable_max_ms=unreachable_max_ms, outage=outage
         )
         path_defaults = cluster_defaults if path_defaults is None else path_defaults
-        if (cluster_defaults or path_defaults) and configuration.boolean("alluxio.user.conf.cluster.default.enabled"):
-            try:
-                advice = await master.advice(cluster=cluster_defaults, paths=path_defaults)
-            except BaseException:
-                await master.close()
-                raise
-            configuration = configuration.with_cluster_defaults(advice.cluster).with_path_defaults(advice.paths)
-        # A cluster default must not change the user of a client that is already connected.
-        streaming = channel_options(configuration, streaming=True)._replace(user=rpc_options.user)
-        context = Context(master, streaming, configuration, only_workers=only_workers)
+        wants_advice = cluster_defaults or path_defaults
+        fallback, advice = None, None
+        try:
+            fallback = _fallback(master, configuration) if may_fall_back else None
+            if wants_advice and configuration.boolean("alluxio.user.conf.cluster.default.enabled"):
+                advice = await (fallback or master).advice(cluster=cluster_defaults, paths=path_defaults)
+                configuration = configuration.with_cluster_defaults(advice.cluster).with_path_defaults(advice.paths)
+                fallback = fallback or (_fallback(master, configuration) if may_fall_back else None)
+            # A cluster default must not change the user of a client that is already connected.
+            streaming = channel_options(configuration, streaming=True)._replace(user=rpc_options.user)
+            context = Context(master, streaming, configuration, only_workers=only_workers)
+            if fallback is not None:
+                await fallback.serve(context, configuration, advice if cluster_defaults and path_defaults else None)
+        except BaseException:
+            if fallback is not None:
+                await fallback.close()
+            await master.close()
+            raise
         return cls(context, configuration)
 
     async def close(self) -> None:
@@ -297,6 +309,14 @@ class AsyncFileSystem(PathCalls):
     async def load_progress(self, path: StrPath, *, as_json: bool = True, verbose: bool = False) -> str:
         """Return how far a load is, as 2.9 reports it; `verbose` adds the files that failed. Raises NotFound."""
         return await self._master.load_progress(self._path_to_read(path), as_json=as_json, verbose=verbose)
+
+
+def _fallback(master: MasterClient, configuration: Configuration) -> Fallback | None:
+    if not configuration.boolean("alluxio.user.ufs.fallback.enabled"):
+        return None
+    from pyalluxio.client.read.fallback import Fallback
+
+    return Fallback(master, configuration)
 
 
 def authority_of(target: str) -> str:

@@ -70,7 +70,9 @@ class Users:
                 f"{CLIENTS_MAX} users have requests in this process, the most it serves: try again."
             )
         properties = {"alluxio.security.login.username": name}
-        connecting = asyncio.create_task(AsyncFileSystem.connect(configuration=self._conf, properties=properties))
+        connecting = asyncio.create_task(
+            AsyncFileSystem.connect(configuration=self._conf, properties=properties, may_fall_back=False)
+        )
         client = self._clients[name] = _Client(connecting)
 
         def forget_failure(_: object) -> None:

@@ -57,6 +57,7 @@ class Contents:
         return await AsyncFileSystem.connect(
             configuration=self._conf.with_overrides({"alluxio.security.login.username": user}),
             cluster_defaults=False,
+            may_fall_back=False,
         )
 
     @asynccontextmanager

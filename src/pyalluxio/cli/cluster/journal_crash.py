@@ -197,7 +197,7 @@ async def _test(invocation: Invocation, counts: dict[str, int], parent: str, max
         # A thread is not interrupted: after Ctrl-C, the master runs again.
         await asyncio.to_thread(restart)
 
-    async with await AsyncFileSystem.connect(configuration=invocation.configuration()) as fs:
+    async with await AsyncFileSystem.connect(configuration=invocation.configuration(), may_fall_back=False) as fs:
         if await fs.exists(folder):
             await fs.delete(folder, recursive=True)
         clients = [

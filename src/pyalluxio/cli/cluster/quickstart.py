@@ -93,7 +93,7 @@ async def try_failover(configuration: conf.Configuration, cluster: local_cluster
         return address
 
     try:
-        async with await AsyncFileSystem.connect(configuration=configuration) as fs:
+        async with await AsyncFileSystem.connect(configuration=configuration, may_fall_back=False) as fs:
             return await failover_trial.run(fs, kill)
     finally:
         await finder.close()

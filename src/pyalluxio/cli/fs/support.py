@@ -88,6 +88,7 @@ def run(
                 target,
                 configuration=configuration,
                 cluster_defaults=cluster_defaults,
+                may_fall_back=False,
                 path_defaults=True,
                 unreachable_max_ms=UNREACHABLE_MAX_MS,
                 outage=outage,

@@ -89,7 +89,7 @@ class OfficialLeader:
         from pyalluxio.client.file_system import AsyncFileSystem
 
         if self._files is None:
-            files = await AsyncFileSystem.connect(configuration=self._conf)
+            files = await AsyncFileSystem.connect(configuration=self._conf, may_fall_back=False)
             if self._files is None:
                 self._files = files
             else:  # another job was faster
