@@ -91,7 +91,7 @@ class Checksums:
             self.length_bytes = end
             values.frombytes(bytes(_CHECKSUM.size * (_piece_count(end) - len(values))))
         index, used = divmod(offset, PIECE_BYTES)
-        crc = values[index] if used else self._before(offset)
+        crc = values[(offset - 1) // PIECE_BYTES] if offset % SPAN_BYTES else 0
         pieces_per_span, start = SPAN_BYTES // PIECE_BYTES, 0
         for stop in range(PIECE_BYTES - used, len(view), PIECE_BYTES):
             crc = values[index] = extend(crc, view[start:stop])
@@ -100,10 +100,6 @@ class Checksums:
                 crc = 0
         if view:
             values[index] = extend(crc, view[start:])
-
-    def _before(self, offset: int) -> int:
-        """Return the value from which the checksum of the piece at `offset` continues."""
-        return self._values[offset // PIECE_BYTES - 1] if offset % SPAN_BYTES else 0
 
     # --- verifying --------------------------------------------------------------------------------------------------
 
@@ -116,8 +112,9 @@ class Checksums:
         end = begin + len(data)
         if end > self.length_bytes:
             return False
-        values, crc, position = self._values, self._before(begin), begin
-        span_end = begin - begin % SPAN_BYTES + SPAN_BYTES
+        values, position, in_span = self._values, begin, begin % SPAN_BYTES
+        crc = values[begin // PIECE_BYTES - 1] if in_span else 0
+        span_end = begin - in_span + SPAN_BYTES
         if span_end < end:
             view = memoryview(data)
             for stop in range(span_end, end, SPAN_BYTES):
@@ -139,7 +136,9 @@ class Checksums:
         Raises:   Mismatch.  OSError.
         """
         end = offset + length
-        begin, stop = self.pieces_around(offset, end)
+        begin, stop = offset - offset % PIECE_BYTES, end + -end % PIECE_BYTES  # `pieces_around`, without a call
+        if stop > self.length_bytes:
+            stop = self.length_bytes
         if stop < end or not length:
             return b""
         data = os.pread(descriptor, stop - begin, begin)

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, Protocol
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
-from pyalluxio.wire.checksums import Checksums, crc32c
+from pyalluxio.wire.checksums import STEP_BYTES, Checksums, crc32c
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
@@ -403,14 +403,14 @@ class LocalBlockWriter:
             if os.fstat(self._descriptor).st_size < self.position:  # writing on would fill the gap with zeros
                 raise self._cut()
             while done < len(data):
-                done += os.pwrite(self._descriptor, data[done:], self.position + done)
+                done += os.pwrite(self._descriptor, data[done : done + STEP_BYTES], self.position + done)
+                if self._checksums is not None:  # a repeated call skips the bytes that it has summed
+                    self._checksums.append(data[self._checksums.length_bytes - self.position : done])
         except OSError as error:
             kind = DiskFull if error.errno in (errno.ENOSPC, errno.EDQUOT) else Unavailable
             raise kind(
                 f"Cannot write block {self._request.block_id} into the worker's file: {error.strerror}."
             ) from error
-        if self._checksums is not None:
-            self._checksums.append(data)
 
     async def _reserve(self, more_bytes: int, refused_bytes: int = 0) -> None:
         request = block_worker_pb2.CreateLocalBlockRequest()

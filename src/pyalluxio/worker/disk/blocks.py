@@ -27,6 +27,7 @@ import os
 import shutil
 import stat
 import threading
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -53,6 +54,10 @@ PINNED_BIT = stat.S_ISVTX
 # Linux writes data to disk after 30 s (vm.dirty_expire_centisecs), or later when the disk is busy.
 UNWRITTEN_S_MAX = 1800.0
 PROGRESS_S = 60.0
+# Each positioned read opens its block, and loading the checksums of a large one would take longer than the read. So
+# those of the latest blocks of such lengths stay in memory: 16 kB for each block of 64 MB.
+REMEMBERED_LENGTHS = range(4 << 20, (1 << 30) + 1)
+REMEMBERED_MAX = 64
 
 _MEMORY_TYPES = ("tmpfs", "ramfs")
 _PROBE = "probe"
@@ -146,6 +151,7 @@ class BlockFiles:
         self._locks: dict[Location, int] = {}
         self._in_memory: set[Location] = set()
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
+        self._remembered: OrderedDict[BlockId, Checksums] = OrderedDict()
         self.emptied: set[Location] = set()  # directories that were created again; `storage_check` clears this
 
     def open_all(self, capacities: Mapping[Location, int]) -> dict[Location, list[FoundBlock] | ConfigurationError]:
@@ -264,6 +270,7 @@ class BlockFiles:
     def commit(self, location: Location, session_id: SessionId, block_id: BlockId, checksums: Checksums) -> None:
         """Give a written file its checksums and its block name. Raises Unavailable: it has another length."""
         path, block_path = self.temporary_path(location, session_id, block_id), self.block_path(location, block_id)
+        self._remembered.pop(block_id, None)
         try:
             if (length := os.stat(path).st_size) != checksums.length_bytes:
                 raise Unavailable(
@@ -406,7 +413,7 @@ class BlockFiles:
             descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
             found = os.fstat(descriptor)
             if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
-                return OpenBlock(descriptor, stored_checksums(descriptor, path))
+                return OpenBlock(descriptor, self._remembered.get(block_id) or self._load(block_id, descriptor, path))
         except OSError as error:
             if descriptor >= 0:
                 os.close(descriptor)
@@ -419,6 +426,14 @@ class BlockFiles:
         os.close(descriptor)
         log.error("Block %d should have %d bytes; %s has %d", block_id, length_bytes, path, found.st_size)
         return None
+
+    def _load(self, block_id: BlockId, descriptor: int, path: str) -> Checksums | None:
+        checksums = stored_checksums(descriptor, path)
+        if checksums is not None and checksums.length_bytes in REMEMBERED_LENGTHS:
+            self._remembered[block_id] = checksums
+            if len(self._remembered) > REMEMBERED_MAX:
+                self._remembered.popitem(last=False)
+        return checksums
 
     # --- start-up -----------------------------------------------------------------------------------------------
 
