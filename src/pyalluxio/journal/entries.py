@@ -423,6 +423,7 @@ class JobProgressEntry(Struct):
     failures        those since the last entry, (path, reason); `failures_before` is the number of earlier ones, and any
                     further ones are dropped
     failure_codes   the status codes of `failures`
+    verified_bytes  of cached blocks that a load has had compared with their checksums; older masters ignore it
     """
 
     number: int
@@ -443,6 +444,8 @@ class JobProgressEntry(Struct):
     failures_before: int = 0
     failures: tuple[tuple[str, str], ...] = ()
     failure_codes: tuple[int, ...] = ()
+    verified_bytes: int = 0
+    mended_block_count: int = 0
 
 
 class JobRemovedEntry(Struct):

@@ -58,6 +58,8 @@ OWN_KEYS = {
     "alluxio.web.admin.session.timeout",
     "alluxio.web.admin.token",
     "alluxio.worker.rpc.engine",
+    "alluxio.worker.block.scrub.interval",
+    "alluxio.worker.block.scrub.rate",
     "alluxio.worker.serving.processes",
 }
 

@@ -17,6 +17,7 @@ from pyalluxio.master.jobs import task_queue
 from pyalluxio.master.jobs.job_numbers import number_of
 from pyalluxio.master.jobs.load_calls import LoadCalls
 from pyalluxio.master.jobs.load_job import Block, LoadJob
+from pyalluxio.master.jobs.load_scrub import Verified
 from pyalluxio.master.jobs.task_queue import Refusal
 from pyalluxio.master.state.tx import JOBS
 from pyalluxio.wire import load_request
@@ -37,6 +38,17 @@ class Workers:
         self.pauses_after: int | None = None  # calls
         self.goes_on = asyncio.Event()
         self.goes_on.set()
+        self.verified: list[tuple[str, int]] = []  # host and block
+        self.damaged: dict[int, bool] = {}  # by block id: whether it can be mended
+
+    async def verify(self, address: str, block_ids: Sequence[int], timeout_s: float | None) -> Verified:
+        host = address.partition(":")[0]
+        if host in self.down:
+            raise Unavailable(f"{host} is down.")
+        self.verified += [(host, block_id) for block_id in block_ids]
+        failures = {block_id: "It is damaged." for block_id in block_ids if not self.damaged.get(block_id, True)}
+        mended_count = sum(self.damaged.get(block_id, False) for block_id in block_ids)
+        return Verified(len(block_ids) - len(failures), mended_count, failures)
 
     async def load(self, address: str, job_id: str, user: str, blocks: Sequence[Block]) -> dict[int, Refusal]:
         host = address.partition(":")[0]
@@ -67,6 +79,7 @@ async def workers(monkeypatch: pytest.MonkeyPatch) -> Workers:
     """Take the place of the connections to workers."""
     found = Workers()
     monkeypatch.setattr(LoadCalls, "load", lambda _, *arguments: found.load(*arguments))
+    monkeypatch.setattr(LoadCalls, "verify", lambda _, *arguments: found.verify(*arguments))
     return found
 
 
@@ -391,3 +404,25 @@ async def test_a_mistake_of_the_program_costs_no_load(
         await ended(cluster, "/a")
         again.cancel()
         assert workers.loaded == files
+
+
+async def test_a_verifying_load_has_every_replica_scrubbed(workers: Workers) -> None:
+    """Damaged files are named once, persisted or not, and a worker that is down does not hold up the others."""
+    disk = Disk()
+    async with disk.master() as workers.cluster:
+        cluster = workers.cluster
+        first = await cluster.worker("w1")
+        stored = await stored_files(disk, "a", 2)
+        await submit(cluster, "/a")
+        assert "verifiedByteCount" not in await ended(cluster, "/a")
+        assert not workers.verified
+        others = [await cluster.worker(host) for host in ("w2", "w3")]
+        workers.down.add("w3")
+        await cluster.cached_file("/a/only", [first, *others])
+        mended, lost, only = [(await cluster.status(path)).blockIds[0] for path in (*stored, "/a/only")]
+        workers.damaged = {mended: True, lost: False, only: False}
+        await submit(cluster, "/a", verify=True)
+        found = await ended(cluster, "/a", "FAILED")
+        assert sorted(workers.verified) == sorted([("w1", mended), ("w1", lost), ("w1", only), ("w2", only)])
+        assert sorted(failure["path"] for failure in found["failures"]) == sorted([stored[1], "/a/only"])
+        assert (found["mProcessedFileCount"], found["verifiedByteCount"], found["mendedBlockCount"]) == (3, 1, 1)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 import random
+import tarfile
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, closing
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -27,12 +30,14 @@ from pyalluxio.errors import DataLoss, Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import ChannelOptions
-from pyalluxio.wire.checksums import FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
+from pyalluxio.wire.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk import scrub
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.mending import Mender
 from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.ufs.head_starts import append_block
@@ -292,3 +297,52 @@ async def test_checksums_follow_their_block(
         await blocks.remove(block_id)
     blocks.close()
     assert not list(tmp_path.glob(f"*/{FOLDER}/*"))
+
+
+async def test_the_scrub_adopts_mends_and_keeps_its_rate(workers: Workers, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It must not look like a reader, or the blocks that were scrubbed last would be evicted last."""
+    worker = await workers.add()
+    workers.persist()
+    await worker.write_block(B, b"small")
+    os.removexattr(path := worker.folder / str(A), ATTRIBUTE)  # as an older worker has stored it
+    uses, pauses, sleep = [block.last_use for block in worker.blocks.store.blocks()], [], asyncio.sleep
+    monkeypatch.setattr(scrub, "asyncio", SimpleNamespace(sleep=lambda seconds: pauses.append(seconds) or sleep(0)))
+    scrubber = scrub.BackgroundScrub(worker.blocks, worker.metrics, scrub.BLOCK_BYTES_MIN, 3600)
+    await scrubber.scrub_all()
+    assert sum(pauses) == pytest.approx(len(CONTENT) / scrub.BLOCK_BYTES_MIN + 1)
+    flip(path, len(CONTENT) - 1)
+    await scrubber.scrub_all()
+    assert path.read_bytes() == CONTENT
+    assert counts(worker) == (1, 1)
+    assert [block.last_use for block in worker.blocks.store.blocks()] == uses
+
+
+@pytest.mark.parametrize(
+    "sample", sorted(Path(__file__).parents[2].glob("e2e/data/*.tar.gz")), ids=lambda file: file.name[:7]
+)
+async def test_blocks_of_released_versions_are_adopted(tmp_path: Path, sample: Path) -> None:
+    """Their folders have formats 1 and 2. Each block stays readable, keeps its bytes, and is protected afterwards."""
+    with tarfile.open(sample) as archive:
+        members = [
+            member for member in archive if member.name.startswith("masters1") and "alluxioworker" in member.name
+        ]
+        archive.extractall(tmp_path, members, filter="fully_trusted")
+    (folder,) = tmp_path.rglob("alluxioworker")
+    contents = {BlockId(int(file.name)): file.read_bytes() for file in folder.glob("[0-9]*")}
+    assert contents
+    blocks = LocalBlocks.open([TierDirectory(DirectorySpec(0, "MEM", "MEM", 1 << 30), str(folder))], ".tmp_blocks", 16)
+
+    async def read(block_id: BlockId) -> bytes:
+        reader = await blocks.open_reader(block_id)
+        assert reader is not None
+        with closing(reader):
+            return await reader.read(0, reader.length_bytes)
+
+    assert {block_id: await read(block_id) for block_id in contents} == contents
+    await scrub.BackgroundScrub(blocks, WorkerMetrics(), 1 << 40, 3600).scrub_all()
+    for block_id, content in contents.items():
+        assert await read(block_id) == content == (folder / str(block_id)).read_bytes()
+        flip(folder / str(block_id), 0)
+        with pytest.raises(DataLoss):
+            await read(block_id)
+    blocks.close()

@@ -31,7 +31,11 @@ def load_options(function: Callable[..., Any]) -> Callable[..., Any]:
         click.option("--progress", "action", flag_value=PROGRESS, help="Show the progress of a load."),
         click.option("--stop", "action", flag_value=STOP, help="Stop a load; blocks that are loaded stay cached."),
         click.option("--bandwidth", help="Limit per second for all workers together, such as 100MB."),
-        click.option("--verify", is_flag=True, help="Check afterwards for missing blocks, and load them."),
+        click.option(
+            "--verify",
+            is_flag=True,
+            help="Compare cached blocks with their checksums and mend them; check afterwards for missing blocks.",
+        ),
         click.option("--partial-listing", is_flag=True, help="Do not count the files first."),
         click.option("--metadata-only", is_flag=True, help="Load only metadata, not the content."),
         click.option(
@@ -223,6 +227,9 @@ async def _load_and_wait(fs: AsyncFileSystem, word: str, options: dict[str, Any]
             failures.append(error)
             continue
         reports.append({"path": path, **report})
+        if report.get("verifiedByteCount") and not only_json:
+            verified, mended = report["verifiedByteCount"], report["mendedBlockCount"]
+            click.echo(printable(f"{path}: {verified:,} cached bytes verified; blocks mended: {mended:,}"), err=True)
         if (failure := _failure(path, report)) is not None:
             failures.append(failure)
         elif not only_json:

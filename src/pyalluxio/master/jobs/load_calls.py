@@ -8,6 +8,7 @@ from typing import Any
 
 from pyalluxio.errors import Internal, Status
 from pyalluxio.master.jobs.load_job import Block
+from pyalluxio.master.jobs.load_scrub import Verified
 from pyalluxio.master.jobs.task_queue import Refusal
 from pyalluxio.wire.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -46,11 +47,7 @@ class LoadCalls:
             ],
             options=pb.UfsReadOptions(tag=job_id, position_short=False, user=user),
         )
-        channel = self._channels.get(address)
-        if channel is None:
-            channel = self._channels[address] = Channel(address, self._options)
-        rpc = method("alluxio.grpc.block.BlockWorker", "Load")
-        answer: Any = await channel.unary(rpc, request, LOAD_TIMEOUT_S)
+        answer = await self._call(address, request, LOAD_TIMEOUT_S)
         if answer.status != pb.SUCCESS and not answer.block_status:
             raise Internal(f"Worker {address} loaded nothing, and gave no reason.")
         return {
@@ -59,6 +56,19 @@ class LoadCalls:
             )
             for status in answer.block_status
         }
+
+    async def verify(self, address: str, block_ids: Sequence[int], timeout_s: float | None = None) -> Verified:
+        """Make the worker at `address` compare blocks with their checksums. Raises AlluxioError: it did not answer."""
+        request = pb.LoadRequest(blockIdsToVerify=block_ids, options=pb.UfsReadOptions(tag="", position_short=False))
+        answer = await self._call(address, request, timeout_s or LOAD_TIMEOUT_S)
+        failures = {status.block.block_id: status.message for status in answer.block_status}
+        return Verified(answer.verifiedBytes, answer.mendedBlocks, failures)
+
+    async def _call(self, address: str, request: Any, timeout_s: float) -> Any:
+        channel = self._channels.get(address)
+        if channel is None:
+            channel = self._channels[address] = Channel(address, self._options)
+        return await channel.unary(method("alluxio.grpc.block.BlockWorker", "Load"), request, timeout_s)
 
     async def close(self) -> None:
         """End all connections; later calls connect again."""

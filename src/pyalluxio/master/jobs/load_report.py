@@ -23,6 +23,7 @@ class Progress(Struct, frozen=True):
     problem          why it failed as a whole, or does not begin
     remaining_bytes  still to be loaded; None while that is unknown
     total_file_count  None while it is unknown
+    verified_bytes   of the cached blocks that match their checksums, perhaps after they were mended
     """
 
     state: str
@@ -35,6 +36,8 @@ class Progress(Struct, frozen=True):
     remaining_bytes: int | None
     total_file_count: int | None
     run_ms: int
+    verified_bytes: int = 0
+    mended_block_count: int = 0
 
     @property
     def bytes_per_s(self) -> int | None:
@@ -71,6 +74,8 @@ def as_text(progress: Progress, *, is_verbose: bool) -> str:
         f"Block load failure rate: {progress.failure_percentage:.2f}%",
         f"Files Failed: {progress.failed_file_count}",
     ]
+    if progress.verified_bytes:
+        lines += [f"Bytes Verified: {size(progress.verified_bytes)}", f"Blocks Mended: {progress.mended_block_count}"]
     if is_verbose:
         lines += [f"\t{_place(failure)}: {_reason(failure.refusal)}" for failure in progress.failures]
         if unlisted := progress.failed_file_count - len(progress.failures):
@@ -96,6 +101,8 @@ def as_json(progress: Progress, *, is_verbose: bool) -> str:
         "cachedByteCount": progress.counts.cached_bytes,
         "remainingByteCount": progress.remaining_bytes,
     }
+    if progress.verifies:
+        fields |= {"verifiedByteCount": progress.verified_bytes, "mendedBlockCount": progress.mended_block_count}
     if is_verbose:
         fields["mFailedFilesWithReasons"] = {_place(failure): _reason(failure.refusal) for failure in progress.failures}
         fields["failures"] = [{"path": failure.path, "reason": failure.refusal.reason} for failure in progress.failures]

@@ -22,6 +22,7 @@ from pyalluxio.master.jobs.file_feed import feed, total
 from pyalluxio.master.jobs.job import JobRequest
 from pyalluxio.master.jobs.journaled_jobs import request_of
 from pyalluxio.master.jobs.load_job import Block, FilePart, LoadJob
+from pyalluxio.master.jobs.load_scrub import LoadScrub, Verified
 from pyalluxio.master.jobs.name_pattern import NamePattern
 from pyalluxio.master.jobs.scheduler import Batch
 from pyalluxio.master.jobs.task_queue import Failure, Refusal
@@ -53,6 +54,9 @@ class Workers(Protocol):
 
         Raises:   AlluxioError: the worker did not answer.
         """
+
+    async def verify(self, address: str, block_ids: Sequence[int], timeout_s: float | None) -> Verified:
+        """Make the worker at `address` compare blocks with their checksums. Raises AlluxioError: it did not answer."""
 
     async def close(self) -> None:
         """End all connections; later calls connect again."""
@@ -137,6 +141,11 @@ class LoadRun:
         self._walk = Walk(parts.master, parts.metadata, record.user)
         self._has_changes = asyncio.Event()
         self._lacks_copies = False
+        self._scrub = LoadScrub(parts.master, parts.blocks, parts.workers.verify, self.work.bandwidth)
+        # An earlier leader that has settled any file had finished the scrub. Else it starts again.
+        self._is_scrubbed = bool(last.cursor) or last.pass_number > 1
+        if self._is_scrubbed:
+            self._scrub.verified_bytes, self._scrub.mended_block_count = last.verified_bytes, last.mended_block_count
 
     # --- for users -------------------------------------------------------------------------------------------------
 
@@ -189,6 +198,8 @@ class LoadRun:
             failed_bytes=counts.failed_bytes,
             total_file_count=None if self._total is None else self._total[0],
             total_bytes=None if rest_bytes is None else done_bytes + counts.failed_bytes + rest_bytes,
+            verified_bytes=self._scrub.verified_bytes,
+            mended_block_count=self._scrub.mended_block_count,
         )
 
     def take_failures(self, *, is_over: bool) -> list[Failure]:
@@ -207,6 +218,8 @@ class LoadRun:
                 counting = asyncio.create_task(self._count(), name=f"count {self._path}")
             if not self._request.metadata_only:
                 await self._all_workers_known()
+                if work.verifies and not self._is_scrubbed:
+                    await self._scrub_cached()
             while True:
                 self._lacks_copies = False
                 steps = self._walk.steps(self._path, self._reader(work.relied_on), Cursor(*work.settled.cursor))
@@ -221,6 +234,16 @@ class LoadRun:
             dispatcher.remove(work)
             if counting is not None:
                 counting.cancel()
+
+    async def _scrub_cached(self) -> None:
+        """Verify what is cached. Damaged files fail: here if no pass will find them, and else in `_wanted`."""
+        await self._scrub.run(self._path, self._user, self._is_named)
+        for path, damaged in self._scrub.damaged.items():
+            if not damaged.is_persisted:
+                self.work.found(FilePart(path, problem=damaged.reason))
+
+    def _is_named(self, path: str) -> bool:
+        return self._names is None or self._names.matches(paths.name(path))
 
     async def _ask(self, address: str) -> None:
         await self._parts.workers.load(address, "", "", ())
@@ -361,9 +384,12 @@ class LoadRun:
         """Yield what the user wants of the files that were found."""
         copies = self._request.copies
         for part in parts:
-            if self._names is not None and not part.problem and not self._names.matches(paths.name(part.path)):
+            if not part.problem and not self._is_named(part.path):
                 continue
-            if self._request.metadata_only:
+            if (damaged := self._scrub.damaged.get(part.path)) is not None:
+                if damaged.is_persisted:
+                    yield replace(part, problem=damaged.reason)
+            elif self._request.metadata_only:
                 yield FilePart(part.path, is_last=part.is_last)
             elif copies > 1:
                 lacking = sum(copies - len(self._holders(block.block_id)) for block in part.missing)

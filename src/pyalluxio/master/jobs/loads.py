@@ -105,4 +105,6 @@ class Loads:
             None if rest_bytes is None else max(0, rest_bytes),
             shown.total_file_count,
             max(0, (record.ended_ms or self._jobs.now_ms()) - record.began_ms),
+            shown.verified_bytes,
+            shown.mended_block_count,
         )

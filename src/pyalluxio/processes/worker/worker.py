@@ -57,6 +57,7 @@ from pyalluxio.wire.version_service import ServiceVersionService
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.identity import Identity, Membership
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import permissions, tier_directories
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
@@ -244,6 +245,12 @@ async def _serve(conf: Configuration) -> None:
         pages.status.processes = pool
         OF_THIS_PROCESS.serving_pids = pool.pids
         storage = StorageCheck(blocks, identity=identity)
+        scrub = BackgroundScrub(
+            blocks,
+            metrics,
+            conf.size_bytes("alluxio.worker.block.scrub.rate"),
+            conf.duration_ms("alluxio.worker.block.scrub.interval") / 1000,
+        )
         await _all_of(
             pool.watch(),
             reporting.run(),
@@ -253,6 +260,7 @@ async def _serve(conf: Configuration) -> None:
             cache_requests.watch(),
             storage.run(),
             storage.run_lists(),
+            scrub.run(),
             lengths.run(),
             lengths.run_found(),
             give_back_when_quiet(),

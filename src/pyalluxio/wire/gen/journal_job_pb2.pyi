@@ -110,7 +110,7 @@ class JobEntry(_message.Message):
     def __init__(self, number: _Optional[int] = ..., job_id: _Optional[str] = ..., kind: _Optional[str] = ..., path: _Optional[str] = ..., state: _Optional[_Union[PJobState, str]] = ..., began_ms: _Optional[int] = ..., ended_ms: _Optional[int] = ..., user: _Optional[str] = ..., problem: _Optional[str] = ..., destination: _Optional[str] = ..., overwrites: _Optional[bool] = ..., bandwidth: _Optional[int] = ..., verifies: _Optional[bool] = ..., skips_the_count: _Optional[bool] = ..., copies: _Optional[int] = ..., hosts: _Optional[_Iterable[str]] = ..., localities: _Optional[_Iterable[str]] = ..., excluded_hosts: _Optional[_Iterable[str]] = ..., excluded_localities: _Optional[_Iterable[str]] = ..., metadata_only: _Optional[bool] = ..., name_pattern: _Optional[str] = ...) -> None: ...
 
 class JobProgressEntry(_message.Message):
-    __slots__ = ("number", "changed_ms", "pass_number", "cursor", "block", "settled", "file_count", "failed_file_count", "done_bytes", "loaded_bytes", "block_count", "failed_block_count", "failed_bytes", "total_file_count", "total_bytes", "failures_before", "failures", "failure_codes")
+    __slots__ = ("number", "changed_ms", "pass_number", "cursor", "block", "settled", "file_count", "failed_file_count", "done_bytes", "loaded_bytes", "block_count", "failed_block_count", "failed_bytes", "total_file_count", "total_bytes", "failures_before", "failures", "failure_codes", "verified_bytes", "mended_block_count")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     CHANGED_MS_FIELD_NUMBER: _ClassVar[int]
     PASS_NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -129,6 +129,8 @@ class JobProgressEntry(_message.Message):
     FAILURES_BEFORE_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
     FAILURE_CODES_FIELD_NUMBER: _ClassVar[int]
+    VERIFIED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MENDED_BLOCK_COUNT_FIELD_NUMBER: _ClassVar[int]
     number: int
     changed_ms: int
     pass_number: int
@@ -147,7 +149,9 @@ class JobProgressEntry(_message.Message):
     failures_before: int
     failures: _containers.RepeatedCompositeFieldContainer[_journal_file_pb2.StringPairEntry]
     failure_codes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, number: _Optional[int] = ..., changed_ms: _Optional[int] = ..., pass_number: _Optional[int] = ..., cursor: _Optional[str] = ..., block: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., file_count: _Optional[int] = ..., failed_file_count: _Optional[int] = ..., done_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., block_count: _Optional[int] = ..., failed_block_count: _Optional[int] = ..., failed_bytes: _Optional[int] = ..., total_file_count: _Optional[int] = ..., total_bytes: _Optional[int] = ..., failures_before: _Optional[int] = ..., failures: _Optional[_Iterable[_Union[_journal_file_pb2.StringPairEntry, _Mapping]]] = ..., failure_codes: _Optional[_Iterable[int]] = ...) -> None: ...
+    verified_bytes: int
+    mended_block_count: int
+    def __init__(self, number: _Optional[int] = ..., changed_ms: _Optional[int] = ..., pass_number: _Optional[int] = ..., cursor: _Optional[str] = ..., block: _Optional[int] = ..., settled: _Optional[_Iterable[int]] = ..., file_count: _Optional[int] = ..., failed_file_count: _Optional[int] = ..., done_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., block_count: _Optional[int] = ..., failed_block_count: _Optional[int] = ..., failed_bytes: _Optional[int] = ..., total_file_count: _Optional[int] = ..., total_bytes: _Optional[int] = ..., failures_before: _Optional[int] = ..., failures: _Optional[_Iterable[_Union[_journal_file_pb2.StringPairEntry, _Mapping]]] = ..., failure_codes: _Optional[_Iterable[int]] = ..., verified_bytes: _Optional[int] = ..., mended_block_count: _Optional[int] = ...) -> None: ...
 
 class JobRemovedEntry(_message.Message):
     __slots__ = ("number", "job_id")

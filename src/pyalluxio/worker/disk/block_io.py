@@ -38,7 +38,8 @@ class ReadFile:
         self.descriptor = descriptor
         self.path = path
         self.checksums = checksums
-        self.mend = mend
+        self._mend = mend
+        self.is_mended = False  # a read has found damage, and then the right bytes
         self._response = io.BytesIO()
         self._data_bytes = 0  # in `_response`
 
@@ -93,10 +94,10 @@ class ReadFile:
                 raise
             except OSError as error:
                 raise failed(error, self.path) from error
-            if self.mend is None or end <= mended_to:
+            if self._mend is None or end <= mended_to:
                 raise DataLoss(f"Bytes {begin} to {end} of {self.path} do not match their checksums. Check its disk.")
-            await self.mend(begin, end)
-            mended_to = end
+            await self._mend(begin, end)
+            mended_to, self.is_mended = end, True
 
     def _fill(self, view: memoryview, offset: int, flags: int = 0) -> int:
         if self.checksums is None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -35,6 +35,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.scrub import scrub
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.read_stream import Commit
@@ -123,6 +124,8 @@ class CacheRequests:
 
         A load ends with a request without blocks, after which it checks that its blocks are still cached.
         """
+        if request.blockIdsToVerify:
+            return await self._verify(request.blockIdsToVerify)
         if not request.blocks and self._report_changes is not None:
             await self._report_changes()
         failures = []
@@ -137,6 +140,21 @@ class CacheRequests:
             return pb.LoadResponse(status=pb.SUCCESS)
         status = pb.FAILURE if len(failures) == len(request.blocks) else pb.PARTIAL_FAILURE
         return pb.LoadResponse(status=status, block_status=failures)
+
+    async def _verify(self, block_ids: Sequence[int]) -> Any:
+        """Scrub those of the blocks that are here; return what was mended, and each block that is still damaged."""
+        response = pb.LoadResponse(status=pb.SUCCESS)
+        for block_id in block_ids:
+            try:
+                scrubbed = await scrub(self._blocks, self._metrics, BlockId(block_id))
+            except AlluxioError as error:
+                response.status = pb.PARTIAL_FAILURE
+                block = pb.Block(block_id=block_id, length=0)
+                response.block_status.add(block=block, code=int(error.status), message=str(error))
+            else:
+                response.verifiedBytes += scrubbed.verified_bytes
+                response.mendedBlocks += scrubbed.is_mended
+        return response
 
     async def _load_one(self, block: Any) -> AlluxioError | None:
         try:

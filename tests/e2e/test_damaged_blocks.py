@@ -1,0 +1,105 @@
+"""A bit of a cached block changes: no reader gets it, it is not persisted, and the cluster mends it where it can."""
+
+from __future__ import annotations
+
+import json
+import random
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.errors import DataLoss
+from tests.e2e import cluster as clusters
+from tests.e2e.cluster import HOST, Cluster, ServerProcess
+from tests.unit.worker.test_checksums import flip
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.e2e
+
+CONTENT = random.Random(43).randbytes(9 << 20)  # its checksums are a file
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    worker = {"alluxio.worker.block.scrub.rate": "0"}
+    with clusters.running(tmp_path_factory.mktemp("damage"), worker=worker) as running:
+        yield running
+
+
+@pytest.fixture
+def fs(cluster: Cluster) -> Iterator[FileSystem]:
+    with cluster.file_system() as connected:
+        yield connected
+
+
+def block_file(cluster: Cluster, fs: FileSystem, path: str) -> Path:
+    return cluster.tier / str(fs.get_status(path).block_ids[0])
+
+
+def counter(worker: ServerProcess, name: str) -> int:
+    url = f"http://{HOST}:{worker.properties['alluxio.worker.web.port']}/metrics/json/"
+    with urllib.request.urlopen(url, timeout=30) as reply:
+        return sum(each["count"] for key, each in json.load(reply)["counters"].items() if key.startswith(name))
+
+
+def test_readers_on_the_workers_host_get_the_right_bytes(cluster: Cluster, fs: FileSystem) -> None:
+    """They read the block's file themselves, so they have to notice the damage and have the worker mend it."""
+    fs.write_bytes("/read", CONTENT, write_type="CACHE_THROUGH")
+    file, before = block_file(cluster, fs, "/read"), counter(cluster.worker, "Worker.PiecesMended")
+    flip(file, 5 << 20)
+    assert fs.read_bytes("/read") == CONTENT
+    with fs.open_file("/read") as reader:
+        assert reader.pread(0, 10) == CONTENT[:10]
+        flip(file, 1000)
+        assert reader.pread(990, 20) == CONTENT[990:1010]
+    assert file.read_bytes() == CONTENT
+    assert counter(cluster.worker, "Worker.PiecesMended") == before + 2
+
+
+def test_a_damaged_only_copy_is_neither_read_nor_persisted(cluster: Cluster, fs: FileSystem) -> None:
+    """In the under storage the damage would look like the truth for ever."""
+    fs.write_bytes("/only", CONTENT[:100_000], write_type="MUST_CACHE")
+    flip(file := block_file(cluster, fs, "/only"), 99_999)
+    with pytest.raises(DataLoss, match="of /only is damaged"):
+        fs.read_bytes("/only")
+    fs.persist("/only", delay_ms=0)
+    wait_until(lambda: any("not persisted" in line and "of /only is damaged" in line for line in logs(cluster)), 30)
+    assert not (cluster.ufs / "only").exists()
+    with fs.open_file("/only") as reader:
+        assert reader.pread(0, 50_000) == CONTENT[:50_000]
+    assert file.exists()
+    fs.delete("/only")
+
+
+def logs(cluster: Cluster) -> list[str]:
+    return [line for process in cluster.processes for line in process.log_text().splitlines()]
+
+
+def test_a_verifying_load_reports_what_it_found(cluster: Cluster, fs: FileSystem) -> None:
+    """Official clients verify nothing, so an operator checks their data before a job."""
+    for name, write_type in (("good", "MUST_CACHE"), ("mended", "CACHE_THROUGH"), ("lost", "MUST_CACHE")):
+        fs.write_bytes(f"/set/{name}", CONTENT[:1000], write_type=write_type, recursive=True)
+    for name in ("mended", "lost"):
+        flip(block_file(cluster, fs, f"/set/{name}"), 0)
+    done = cluster.alluxio("fs", "load", "/set", "--verify")
+    assert done.returncode == 1
+    assert "/set: 2,000 cached bytes verified; blocks mended: 1" in done.stderr
+    assert "1 file of /set could not be loaded" in done.stderr
+    assert "of /set/lost is damaged" in done.stderr
+    assert block_file(cluster, fs, "/set/mended").read_bytes() == CONTENT[:1000]
+    assert "Bytes Verified: 2000B\n\tBlocks Mended: 1" in fs.load_progress("/set", as_json=False)
+
+
+def test_the_scrub_mends_blocks_that_no_reader_verifies(cluster: Cluster, fs: FileSystem) -> None:
+    """The checksums are those from before the worker was killed."""
+    fs.write_bytes("/unread", CONTENT, write_type="CACHE_THROUGH")
+    cluster.worker.kill()
+    flip(file := block_file(cluster, fs, "/unread"), len(CONTENT) - 1)
+    scrub = {"alluxio.worker.block.scrub.rate": "100MB", "alluxio.worker.block.scrub.interval": "500ms"}
+    cluster.worker.properties.update(scrub)
+    cluster.worker.start()
+    wait_until(lambda: counter(cluster.worker, "Worker.PiecesMended"), 30, "a mended piece")
+    assert file.read_bytes() == CONTENT
