@@ -24,7 +24,8 @@ To know that an object is new, the leader also looks at the path before the work
 if the file was created with its length, as the objects of the S3 endpoint are. An announced hash is then journaled
 before the worker publishes instead of afterwards, so the object is recognized even if worker and leader die together.
 Small streams would get much slower in a bucket, so their upload does not wait. If it overtakes the look, its object
-counts as an older one, and is kept. There is no look if the creation of the file has just shown that its key is free.
+counts as an older one, and is kept. There is no look if the creation of the file has just shown that its key is free;
+the hash is then journaled while the object is on its way.
 
 Hidden files in a bucket have a protocol of their own, see `target_writes.py`.
 """
@@ -183,9 +184,9 @@ class Publications:
     async def _look_first(self, place: Place, lease: Lease, announced: Content) -> Content | None:
         """Return the object that is at the path before the worker publishes, and journal the announced one."""
         waits = self._master.published.has_length(place.file_id)
-        if not waits:
-            lease.grant()
         is_free = self._master.published.was_free(place.file_id, self._master.clock.monotonic_s())
+        if is_free or not waits:
+            lease.grant()
         earlier = None if is_free else await content_at(self._master, place)
         if waits and announced.content_hash and announced != earlier:
             await self._record(place, announced.length_bytes, announced.content_hash)

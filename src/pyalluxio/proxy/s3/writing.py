@@ -106,9 +106,10 @@ async def write_object(
     path, (only_new, if_match) = request.address.new_path, conditions.of_write(request.exchange.headers)
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length, "xattr": of_object(xattr)}
-    with suppress(NotFound, NotDirectory):
-        old = await request.fs.get_status(path, load_metadata_type="NEVER")
-        options["mode"] = None if old.is_directory else old.mode
+    if not only_new and if_match is None:
+        with suppress(NotFound, NotDirectory):
+            old = await request.fs.get_status(path, load_metadata_type="NEVER")
+            options["mode"] = None if old.is_directory else old.mode
     was_filled = False
 
     async def fill_once(writer: AsyncFileWriter) -> None:

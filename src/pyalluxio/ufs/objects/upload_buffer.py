@@ -24,6 +24,7 @@ from pyalluxio.ufs.interface import ConditionFailed
 PROPERTY: Final = "alluxio.underfs.object.store.upload.memory.max"
 FOLDERS: Final = "alluxio.tmp.dirs"
 BYTES_MAX: Final = 512 << 20
+HASHED_AT_ONCE_BYTES = 64 << 10  # quicker than a switch to a thread
 
 
 class UploadMemory:
@@ -102,6 +103,8 @@ class UploadBuffer:
 
     async def md5(self) -> str:
         """Return the MD5 of the content. Nothing more may be written."""
+        if isinstance(self._file, BytesIO) and self.length <= HASHED_AT_ONCE_BYTES:
+            return _md5_of(self.rewound())
         with self._explained():
             return await asyncio.to_thread(_md5_of, self.rewound())
 
