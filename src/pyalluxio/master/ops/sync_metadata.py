@@ -152,8 +152,19 @@ def replace_file(context: OpContext, path: str, found: FoundStatus, options: Loa
     if inode is None or inode.is_directory or decide(inode, found).change is not Change.RELOAD:
         return False
     remove_inode(context, inode, path)
-    load_path(context, path, {path: found}, options)
+    inherit_permissions(context, load_path(context, path, {path: found}, options), inode, options)
     return True
+
+
+def inherit_permissions(context: OpContext, new: Inode, old: Inode, options: LoadOptions) -> None:
+    """Give a reloaded file the owner, group and mode of its predecessor, if `options` say so.
+
+    A rename can change the ETag of an object. Its owner would then lose access to it at the next revalidation.
+    """
+    acl = old.acl
+    is_same = (new.acl.owner, new.acl.group, new.acl.mode) == (acl.owner, acl.group, acl.mode)
+    if options.keeps_permissions and not (new.is_directory or is_same):
+        context.emit(UpdateInodeEntry(id=new.id, owner=acl.owner, group=acl.group, mode=acl.mode))
 
 
 def mark_stored(context: OpContext, path: str, found: FoundStatus) -> None:

@@ -352,7 +352,7 @@ class _Chunk:
                 sync_metadata.mark_stored(context, path, found)
             case Change.RELOAD if not inode.is_directory:
                 remove_inode(context, inode, path)
-                self._load(path, above, parent, found)
+                sync_metadata.inherit_permissions(context, self._load(path, above, parent, found), inode, self._options)
                 return
             case Change.CONFLICT:
                 applied.conflicts.append((at, found))
@@ -362,15 +362,15 @@ class _Chunk:
                 return
         applied.changed += 1
 
-    def _load(self, path: str, above: str, parent: Inode, found: FoundStatus) -> None:
+    def _load(self, path: str, above: str, parent: Inode, found: FoundStatus) -> Inode:
         context, applied = self._context, self._applied
         if parent.persistence_state != PERSISTED:
             load_metadata.mark_stored(context, parent, path_of(self._area, above))
             self._directories.clear()
             parent = inode_of(context.tx, parent.id)
             self._directories[above] = parent
-        load_metadata.add(context, parent, path, found, self._options)
         applied.changed += 1
+        return load_metadata.add(context, parent, path, found, self._options)
 
 
 def _split(at: str) -> tuple[str, str]:
