@@ -33,6 +33,7 @@ ADDITIONS = {
         "rpcPort": 10004,
     },
     "alluxio.grpc.block.RegisterWorkerPRequest": {"reportSession": 10001, "reportNumber": 10002, "run": 10003},
+    "alluxio.grpc.file.FileInfo": {"isVolatile": 10001},
     "alluxio.grpc.block.GetBlockInfoPRequest": {"askedBlockIds": 10001},
     "alluxio.grpc.block.GetBlockInfoPResponse": {"lengths": 10001},
     "alluxio.grpc.block.FreeWorkerResponse": {"freedBlocks": 10001, "onlyCopies": 10002, "blocksInUse": 10003},

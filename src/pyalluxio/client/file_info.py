@@ -77,7 +77,7 @@ class FileInfo(NamedTuple):
     """A file or directory as GetStatus and ListStatus report it.
 
     `length` of a directory is the number of its children. Times are milliseconds since the epoch; `ttl_ms` is -1
-    when the path never expires; percentages are 0..100.
+    when the path never expires; percentages are 0..100. `is_volatile`: its maximum age is too short to reuse it.
     """
 
     file_id: int
@@ -113,6 +113,7 @@ class FileInfo(NamedTuple):
     acl: tuple[AclEntry, ...] = ()
     default_acl: tuple[AclEntry, ...] = ()
     xattr: Mapping[str, bytes] = _NOTHING
+    is_volatile: bool = False
 
     @property
     def is_direct(self) -> bool:
@@ -256,6 +257,7 @@ def file_info(message: Any) -> FileInfo:
         acl_entries(message.acl) if message.HasField("acl") else (),
         acl_entries(message.defaultAcl) if message.HasField("defaultAcl") else (),
         {name: xattr[name] for name in xattr},
+        message.isVolatile,
     )
 
 

@@ -45,6 +45,7 @@ class Attributes(Struct, gc=False):
     is_complete: bool
     ufs_fingerprint: str
     xattr: Mapping[str, bytes]
+    is_volatile: bool = False  # the kernel must look the name up at each use
 
     @classmethod
     def of(cls, status: FileInfo) -> Attributes:
@@ -65,6 +66,7 @@ class Attributes(Struct, gc=False):
             status.is_completed or kind != stat.S_IFREG,
             status.ufs_fingerprint,
             xattr,
+            status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
         )
 
     @property

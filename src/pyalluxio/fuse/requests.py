@@ -175,7 +175,8 @@ class Requests:
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:
                 self.prune([each for each in self._nodes.take_oldest(PRUNED_AT_ONCE) if each != node.id])
         age_s = 0.0 if node.is_dirty else time.monotonic() - node.known_s
-        name_valid_s = tree.options.entry_timeout - age_s if node.attributes.is_complete else 0.0
+        is_kept = node.attributes.is_complete and not node.attributes.is_volatile
+        name_valid_s = tree.options.entry_timeout - age_s if is_kept else 0.0
         return protocol.entry(node.id, tree.stat(node), name_valid_s, tree.valid_s(node))
 
     # --- attributes -------------------------------------------------------------------------------------------------

@@ -22,7 +22,7 @@ _versions = itertools.count(1)
 class MemoryBucket(Objects):
     """Objects without content; each version has its own length and hash.
 
-    requests  "HEAD key", "LIST prefix", "PUT key", …
+    requests  "HEAD key", "LIST prefix", "PUT key", …; without those for the master's own folders
     """
 
     type_name = "s3"
@@ -60,8 +60,9 @@ class MemoryBucket(Objects):
         return requests
 
     async def _request(self, method: str, key: str) -> None:
-        self.requests.append(f"{method} {key}")
-        self.on_request()
+        if not key.startswith(".alluxio"):
+            self.requests.append(f"{method} {key}")
+            self.on_request()
         await asyncio.sleep(0)
         if self.is_away:
             raise UfsError("The bucket is away.")

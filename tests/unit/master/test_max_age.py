@@ -335,6 +335,24 @@ async def test_revalidation_keeps_owners_and_modes() -> None:
             master.clock.ms += 60_000
             await ask("/d")
             assert [(info.owner, info.mode, info.fileId) for info in await master.infos("/")] == before
+        for ask in (master.status("/f"), master.names("/")):
+            new = bucket.store("f").length_bytes
+            master.clock.ms += 60_000
+            await ask
+            info = await master.status("/f")
+            assert (info.length, info.owner, info.mode) == (new, "ann", 0o600)
+
+
+@pytest.mark.parametrize(("age", "is_volatile"), [("0", True), ("29s", True), ("30s", False), ("immutable", False)])
+async def test_clients_learn_which_statuses_they_must_not_reuse(age: str, is_volatile: bool) -> None:
+    bucket = MemoryBucket(["f"])
+    async with Disk().master() as master:
+        await master.mount("/m", bucket.uri, properties={MAX_AGE: age})
+        infos = [await master.status("/m/f"), *await master.infos("/m"), *await master.infos("/", recursive=True)]
+        request = messages.ListStatusPartialPRequest(path="/m")
+        request.options.options.loadMetadataType = messages.ONCE
+        infos += (await master.call("list_status_partial", request)).fileInfos
+        assert [info.isVolatile for info in infos if info.name == "f"] == [is_volatile] * 4
 
 
 async def test_pages_that_were_listed_once_are_served_during_an_outage(small_pages: int) -> None:

@@ -1,6 +1,7 @@
 """Files whose status the master has just returned. Opening one of them need not ask for the same status again.
 
-Rule 1: a status is used for a few seconds, and not after this process has changed anything in the namespace.
+Rule 1: a status is used for a few seconds, and not after this process has changed anything in the namespace. The
+        master leaves room for these seconds in a maximum age, or marks the status as volatile, which is never kept.
 Rule 2: the master checks more for an open than for a listing: whether the user may read the file, and pass through its
         directories. So only files that all users may read are opened from here, and only after the master has let this
         client open one in the same directory.
@@ -97,7 +98,7 @@ class ListedFiles:
 
     def _add(self, file: FileInfo, at_s: float) -> None:
         self.forget(file.path)
-        if _has_one_cached_block(file) and may_be_read_by_all(file):
+        if _has_one_cached_block(file) and may_be_read_by_all(file) and not file.is_volatile:
             if self._count >= FILES_MAX:
                 self.clear()
             self._files.setdefault(paths.parent(file.path), {})[file.path] = _Known(file, at_s)

@@ -65,3 +65,11 @@ def uncached(context: ReadContext, inode: Inode, path: str, *, exclude_mount_inf
     info = file_info(context, inode, path, exclude_mount_info=exclude_mount_info)
     data: bytes = file_info_message(info).SerializeToString()
     return _ONE_MESSAGE + varint(len(data)) + data
+
+
+def volatile(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
+    """Return the same as `uncached`, marked as a status that clients must not reuse."""
+    message = file_info_message(file_info(context, inode, path, exclude_mount_info=exclude_mount_info))
+    message.isVolatile = True
+    data: bytes = message.SerializeToString()
+    return _ONE_MESSAGE + varint(len(data)) + data

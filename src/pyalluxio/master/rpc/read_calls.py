@@ -27,7 +27,7 @@ from pyalluxio.master.namespace.sync_times import END
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, get_status, list_status
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.list_status import PartialList, PartialListRequest
+from pyalluxio.master.ops.list_status import ListRequest, PartialList, PartialListRequest
 from pyalluxio.master.ops.lost_files import HidesStoredVersion
 from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc import info_bytes, key_pages
@@ -105,8 +105,11 @@ class ReadCalls:
             else:
                 ages = young
             data: bytes = get_status.run(context, path, opens=opens)
-        # The reply cache keeps only replies that are serialized already.
-        return data if ages.may_reuse else messages.GetStatusPResponse.FromString(data)
+        if ages.may_reuse:
+            return data
+        reply = messages.GetStatusPResponse.FromString(data)  # the reply cache keeps only serialized replies
+        reply.fileInfo.isVolatile = True
+        return reply
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
         """Return the status of a file that is being opened, and record the access."""
@@ -213,14 +216,16 @@ class ReadCalls:
         cursor: list_status.Cursor | None = None
         count_max = self._master.settings.listing_infos
         message = ListingMessage(min(count_max, request.options.messageLength or count_max))
-        make: MakeInfo = self._infos.make
+        is_volatile = self._is_volatile(wanted, request.options)
+        make: MakeInfo = info_bytes.volatile if is_volatile else self._infos.make
         while True:
             with self._master.view(call.user, make) as context:
                 page = list_status.page(context, wanted, cursor)
                 listed = lookup(context.tx, wanted.path).inode if cursor is None else None
                 if listed is not None and listed.is_directory:
                     self._master.access_times.note(listed.id, listed.last_accessed_ms, context.now_ms)
-                    if listed.child_count > info_bytes.CAPACITY:  # each would be evicted before its next use
+                    # Each status would be evicted before its next use.
+                    if listed.child_count > info_bytes.CAPACITY and not is_volatile:
                         make = info_bytes.uncached
             for info in page.infos:
                 full = message.add(info)
@@ -242,11 +247,23 @@ class ReadCalls:
             await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
             with self._master.view(call.user) as context:
                 found = list_status.partial(context, wanted)
-        return messages.ListStatusPartialPResponse(
+        reply = messages.ListStatusPartialPResponse(
             fileInfos=[file_info_message(info) for info in found.infos],
             isTruncated=found.is_truncated,
             fileCount=found.file_count,
         )
+        if self._is_volatile(wanted, request.options.options):
+            for info in reply.fileInfos:
+                info.isVolatile = True
+        return reply
+
+    def _is_volatile(self, request: ListRequest, options: Any) -> bool:
+        """Return whether a listing may show a path whose status clients must not reuse."""
+        descendants = Descendants.ALL if request.recursive else Descendants.ONE
+        ages_at, wanted = self._metadata.revalidation.ages_at, _wanted(options)
+        with self._master.view() as context:
+            tops = [request.path, *(mount.path for mount in context.mounts.below(request.path) if request.recursive)]
+            return not all(ages_at(context, top, wanted, descendants)[0].may_reuse for top in tops)
 
     async def _batch_by_pages(self, request: PartialListRequest, options: Any, call: Call) -> PartialList | None:
         """Return a batch of a directory's children, for which the storage lists only the pages that it reaches.
