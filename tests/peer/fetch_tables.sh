@@ -1,0 +1,17 @@
+#!/bin/sh
+# fetch_tables.sh DIR [all]: makes a Python environment in DIR with delta-rs; with `all` also PyIceberg, Lance and Icechunk.
+# They have an environment of their own, because they take 800 MB, and few tests need them.
+set -e
+folder=$1
+[ -n "$folder" ] || { echo "usage: fetch_tables.sh DIR [all]" >&2; exit 2; }
+install() { "$folder/bin/python" -m pip install -q --disable-pip-version-check --no-compile --only-binary :all: "$@"; }
+
+if [ ! -f "$folder/.delta" ]; then
+  python3 -m venv "$folder"
+  install deltalake==1.7.0
+  touch "$folder/.delta"
+fi
+if [ "$2" = all ] && [ ! -f "$folder/.all" ]; then
+  install 'pyiceberg[pyarrow,sql-sqlite]==0.12.0' pylance==15.0.0 icechunk==1.1.21
+  touch "$folder/.all"
+fi
