@@ -163,8 +163,10 @@ def test_endpoint_and_rest(setting: Setting, tmp_path: Path) -> None:
             assert caught.value.response["ResponseMetadata"]["HTTPStatusCode"] == 503
         assert proxy.content(s3, "away", "listed/cached") == b"listed/cached"
         assert proxy.keys_of(s3, "away", Prefix="listed/c") == ["listed/cached", "listed/cold"]
-        s3.put_object(Bucket="away", Key="unlisted/put", Body=b"put")
-        assert proxy.content(s3, "away", "unlisted/put") == b"put"
+        s3.put_object(Bucket="away", Key="unlisted/deep/put", Body=b"put")
+        (tmp_path / "large").write_bytes(bytes(9 * proxy.MB))
+        s3.upload_file(str(tmp_path / "large"), "away", "unlisted/uploaded")
+        assert proxy.content(s3, "away", "unlisted/deep/put") == b"put"
         for target in ("unlisted/f/exists", "unlisted/list-status"):
             answer = endpoint.call("POST", f"/api/v1/paths//away/{target}")
             assert (answer.status, json.loads(answer.body)["statusCode"]) == (503, "UNAVAILABLE")

@@ -20,7 +20,7 @@ from pyalluxio.client.copy.file_copy import Source
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.file_writer import AsyncFileWriter
-from pyalluxio.errors import AlluxioError, NotFound
+from pyalluxio.errors import AlluxioError, NotFound, StorageUnavailable
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, writing
@@ -101,7 +101,10 @@ async def _complete(request: Request, store: Uploads, upload_id: str, wanted: Se
     marks = {ETAG: etag_of(wanted).encode(), UPLOAD_ID: upload_id.encode("ascii", "replace")}
 
     async def is_made() -> bool:
-        found = await request.status(request.address.path)
+        try:
+            found = await request.status(request.address.path)
+        except StorageUnavailable:
+            return False  # the master would know an object that an earlier attempt has made
         return found is not None and found.is_completed and marks.items() <= found.xattr.items()
 
     try:
