@@ -25,6 +25,7 @@ from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
     DeleteFile,
     DeleteKnownDirectory,
+    Interrupted,
     MakeDirectory,
     Rename,
     UfsResults,
@@ -36,6 +37,7 @@ from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, children_first, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.mount_table import is_local
 
 # The spelling of the S3 proxy of 2.9.
 UPLOAD_ID = "s3_uploads_mulitpartupload_id"
@@ -264,6 +266,13 @@ def _check_results(
     """Check the results of the steps on the under storage; return the target's ancestors that it has now."""
     if not older_version.is_stored(checked.inode):
         if _deletes_in_ufs(context, checked, request):
+            deletion = results.at(request.new_path)
+            if deletion.may_pass and not is_local(context.mounts.mount_of(request.new_path).ufs_uri):
+                # Only the reply may be lost. If the new file were given up now, neither version would be left.
+                raise Interrupted(
+                    f'"{request.new_path}" is not replaced yet: {deletion.error} The master completes that if the '
+                    "storage answers again soon."
+                )
             results.done_at(request.new_path)
         return []
     results.done_at(request.path)
