@@ -8,6 +8,7 @@ aborted. Both mounts use this bucket, with different prefixes.
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 import zlib
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 SCHEME = "sim"
 LATENCY_S = 0.004
+TIMEOUT_S = 6.0
 PIECE_BYTES = 100_000
 PART_BYTES = 200_000
 
@@ -46,7 +48,9 @@ class Bucket:
         self._rng = rng
         self.objects: dict[str, Object] = {}
         self.is_away = False
+        self.is_silent = False
         self.delay_s = 0.0
+        self.troubled_s = -math.inf  # until when a request has failed, or was very slow
         self.failure_count = 0
         # Uploads and downloads that were begun and not ended.
         self.transfers: dict[object, tuple[Process, str]] = {}
@@ -75,16 +79,23 @@ class Bucket:
         self._cluster.trace("bucket", what)
         self._cluster.object_changed(key)
 
+    def _troubled(self, seconds: float) -> None:
+        self.troubled_s = max(self.troubled_s, self._cluster.now_s + seconds)
+
     async def request(self, effect: Callable[[], _T]) -> _T:
         """Send a request; return the result of its effect."""
         cluster, rng = self._cluster, self._rng
         if self.delay_s:
             cluster.count("fault: request to a slow bucket")
+            if self.delay_s > 0.5:
+                self._troubled(2 * self.delay_s)
             await asyncio.sleep(self.delay_s * rng.random())
-        if self.is_away:
+        if self.is_away or self.is_silent:
             self.failure_count += 1
-            cluster.count("fault: request to a bucket that is away")
-            await asyncio.sleep(rng.random() * rng.choice([0.01, 1.0]))
+            cluster.count(f"fault: request to a bucket that is {'away' if self.is_away else 'silent'}")
+            wait_s = rng.random() * rng.choice([0.01, 1.0]) if self.is_away else TIMEOUT_S
+            self._troubled(wait_s)
+            await asyncio.sleep(wait_s)
             raise UfsError("The simulated bucket cannot be reached.")
         outcome: list[Any] = []
 
@@ -99,6 +110,7 @@ class Bucket:
         await asyncio.sleep(arrives_s + 1e-6 + (LATENCY_S + self.delay_s) * rng.random())
         if self.is_away:
             self.failure_count += 1
+            self._troubled(0.0)
             cluster.count("fault: reply of the bucket lost")
             raise UfsError("The simulated bucket does not answer in time.")
         if isinstance(outcome[0], AlluxioError):

@@ -91,7 +91,7 @@ class DataChecker:
         self._cached: dict[int, bytes] = {}  # by file id; complete files never change
         self._held: dict[str, bytes | None] = {}  # by path, what it had after the last step
         self._objects: dict[str, bytes | None] = {}
-        self._lost_ids: set[int] = set()
+        self._lost: set[tuple[int, str]] = set()  # file ids and paths: a rename under way moves the older version
         self._unrecorded: dict[str, _Unrecorded] = {}  # by key
         self._orphans: dict[str, str] = {}  # by key: the known fault that has left an object without its file
         self._targets: dict[int, str] = {}  # by the id of a hidden file that has not arrived there: its target
@@ -224,9 +224,9 @@ class DataChecker:
             self._check_path(path)
 
     def _check_loss(self, path: str, inode: Inode) -> None:
-        if inode.id in self._lost_ids:
+        if (inode.id, path) in self._lost:
             return
-        self._lost_ids.add(inode.id)
+        self._lost.add((inode.id, path))
         self._cluster.count(TRULY_LOST)
         is_excused = self._cluster.faults.may_have_lost_a_worker or not self.destroyed.isdisjoint(inode.block_ids)
         check(is_excused, f"{path} is LOST, although its workers have kept their disks and were reachable")
@@ -313,8 +313,9 @@ class DataChecker:
         return [block_id for block_id in inode.block_ids if next(self._places(block_id), None) is None]
 
     def _places(self, block_id: int) -> Iterator[Any]:
-        """Yield the disks that have a block, and the key of its object if it has overflowed into the bucket."""
-        yield from (disk for disk in self._cluster.disks.by_host.values() if block_id in disk.block_ids())
+        """Yield the disks that have a block intact, and the key of its object if it has overflowed into the bucket."""
+        disks, damage = self._cluster.disks.by_host.values(), self._cluster.damage
+        yield from (disk for disk in disks if block_id in disk.block_ids() and damage.is_intact(disk, block_id))
         yield from (
             key for root in ("main", "far") if (key := overflow_path(root, block_id)) in self._cluster.bucket.objects
         )

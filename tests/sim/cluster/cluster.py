@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
+import random
 import sys
 import tempfile
 from collections import Counter
@@ -30,8 +31,9 @@ from tests.sim.checker import Violation, check
 from tests.sim.cluster import leaks, servers, system
 from tests.sim.cluster.bucket import SCHEME, Bucket
 from tests.sim.cluster.checker import DataChecker, QuorumChecker, is_only_cached
+from tests.sim.cluster.damage import Damage
 from tests.sim.cluster.disks import Disks
-from tests.sim.cluster.faults import Faults
+from tests.sim.cluster.faults import Faults, choose_kinds
 from tests.sim.cluster.history import History
 from tests.sim.cluster.process import CURRENT, ClusterLoop, Process
 from tests.sim.cluster.rpc import Rpc
@@ -58,6 +60,7 @@ PROPERTIES = {
     "alluxio.master.worker.timeout": "30s",
     "alluxio.master.lost.worker.file.detection.interval": "2s",
     "alluxio.master.periodic.block.integrity.check.interval": "20s",
+    "alluxio.master.ufs.outage.wait": "1500ms",
     "alluxio.worker.rpc.engine": "GRPCIO",
     "alluxio.worker.serving.processes": "1",
     "alluxio.network.direct.calls.enabled": "false",
@@ -81,6 +84,8 @@ class Cluster(World):
     """One or three masters, up to three workers, and some clients."""
 
     module = "tests.sim.cluster.cluster"
+    client_type = Client
+    operations = OPERATIONS
     loop: ClusterLoop
     members: dict[PeerId, MasterHost]  # type: ignore[assignment]
 
@@ -98,7 +103,7 @@ class Cluster(World):
         self.known_faults: set[str] = set()  # the known ones that this run has met; they do not fail it
         self.peers = tuple(peer_of(number) for number in range(1, rng.choice([1, 1, 1, 3]) + 1))
         self.block_bytes = rng.choice([128 << 10, 300_000, 1 << 20])
-        self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in OPERATIONS.items()}
+        self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in self.operations.items()}
         chunk_bytes = str(rng.choice([64 << 10, 200_000]))
         self.properties = PROPERTIES | {
             "alluxio.master.rpc.addresses": ",".join(servers.rpc_address(peer.id) for peer in self.peers),
@@ -108,6 +113,7 @@ class Cluster(World):
         }
         self.history = History(PATHS, self.loop.time, self.data_changed)
         self.data_checker = DataChecker(self)
+        self.damage = Damage(self, self.chance("damage"))
         self.rpc = Rpc(self, self.chance("rpc"))
         self.bucket = Bucket(self, self.chance("bucket"))
         self.faults = Faults(self, self.chance("faults"))
@@ -115,6 +121,15 @@ class Cluster(World):
         self._working: dict[Client, asyncio.Task[None]] = {}
 
     # --- parts -------------------------------------------------------------------------------------------------------
+
+    @staticmethod
+    def fault_kinds(rng: random.Random) -> list[str]:
+        """Choose the kinds of faults of a run, with the first numbers of the generator for faults."""
+        return choose_kinds(rng)
+
+    def is_file(self, key: str) -> bool:
+        """Return whether a key is that of a file which users have, and so may stay in the bucket."""
+        return key in map(key_of, PATHS)
 
     def new_master(self, member: Member) -> ServingMaster:
         assert isinstance(member, MasterHost)
@@ -133,7 +148,8 @@ class Cluster(World):
     def add_client(self) -> None:
         """Start a client, on a host of its own or on that of a worker."""
         name = f"c{len(self.clients) + 1}"
-        client = Client(self, name, self.rng.choice([name, self.rng.choice(list(self.workers))]), self.chance(name))
+        host = self.rng.choice([name, self.rng.choice(list(self.workers))])
+        client = self.client_type(self, name, host, self.chance(name))
         self.clients.append(client)
         self._working[client] = client.process.spawn(self._guard(client.run(), name))
 
@@ -171,6 +187,8 @@ class Cluster(World):
     def object_changed(self, key: str) -> None:
         self.faults.object_changed(key)
         self.data_checker.object_changed(key)
+        if (data := self.bucket.content(key)) is not None:
+            self.guarded(self.damage.stored, key, data)
 
     def _after_step(self) -> None:
         if self.data_checker.is_due and self.failure is None:
@@ -336,8 +354,8 @@ class _Log(logging.Handler):
             self._cluster.fail(error, who)
 
 
-def main() -> None:
-    cluster = Cluster(int(sys.argv[1]))
+def main(kind: type[Cluster] = Cluster) -> None:
+    cluster = kind(int(sys.argv[1]))
     count = int(sys.argv[2]) if len(sys.argv) > 2 else 60
     try:
         cluster.run()

@@ -11,6 +11,7 @@ import errno
 import fcntl
 import itertools
 import os
+import re
 import shutil
 from collections.abc import Callable
 from contextlib import nullcontext
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 # Above every real descriptor: a system call that is not simulated fails with EBADF, and touches no file of the test.
 FIRST_DESCRIPTOR = 1 << 24
 SIZE_BYTES = 1 << 30
+_TEMPORARY_BLOCK = re.compile(r"/\.tmp_blocks/.*-(\d+)[^/]*$")
 
 
 class WorkerDisk:
@@ -50,6 +52,15 @@ class WorkerDisk:
 
     def block(self, block_id: int) -> bytes:
         return (self._folder / str(block_id)).read_bytes()
+
+    def overwrite(self, block_id: int, offset: int, data: bytes) -> None:
+        """Change bytes of a block as a failing disk does: its file's times and attributes stay."""
+        path = self._folder / str(block_id)
+        before = path.stat()
+        with path.open("r+b") as file:
+            file.seek(offset)
+            file.write(data)
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
     def temporary_files(self) -> list[str]:
         return [file.name for file in self._folder.glob(".tmp_blocks/*/*")]
@@ -140,6 +151,8 @@ class Disks:
         self._require_descriptor(path)
         descriptor = next(self._numbers)
         current().files[descriptor] = os.open(path, flags, mode), path
+        if flags & os.O_CREAT and (temporary := _TEMPORARY_BLOCK.search(str(path))):
+            self._cluster.damage.block_begun(int(temporary[1]))
         if current().name != current().host:
             self._cluster.count("path: a client opens a block file")
         return descriptor
@@ -178,6 +191,8 @@ class Disks:
                 os.utime(paths[-1], (EPOCH_S + UPTIME_S + self._cluster.now_s,) * 2)
             disk.names_changed()
             self._cluster.data_changed()
+            if function is not os.unlink and int(name) in disk.block_ids():
+                self._cluster.guarded(self._cluster.damage.replicated, disk, int(name))
 
 
 class SimThreads:

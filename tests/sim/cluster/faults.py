@@ -16,7 +16,6 @@ from tests.sim.cluster.disks import SIZE_BYTES
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
 from tests.sim.cluster.process import Process
 from tests.sim.cluster.workload import PATHS, SHARED, key_of
-from tests.sim.world import chance
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -37,18 +36,17 @@ KINDS = (
     "exhaust_descriptors",
     "slow_bucket",
     "remove_bucket",
+    "silence_bucket",
     "change_bucket",
+    "flip_bit",
 )
+OUTAGES = ("remove_bucket", "silence_bucket")
+DESTRUCTIVE = ("replace_disk", "flip_bit", "change_bucket")
 # Calls that servers make all the time; an ambush would catch nothing else.
 PERIODIC = ("BlockHeartbeat", "GetPinnedFileIds", "FileSystemHeartbeat", "getServiceVersion")
 
 
-def kinds_of(seed: int) -> list[str]:
-    """Return the kinds of faults that the run of a seed has, without running it."""
-    return _choose_kinds(chance(seed, "faults"))
-
-
-def _choose_kinds(rng: random.Random) -> list[str]:
+def choose_kinds(rng: random.Random) -> list[str]:
     return rng.sample(KINDS, rng.choice([2, 4, 4, 7, len(KINDS)]))
 
 
@@ -58,7 +56,7 @@ class Faults:
     def __init__(self, cluster: Cluster, rng: random.Random) -> None:
         self._cluster = cluster
         self._rng = rng
-        self.kinds = _choose_kinds(rng)
+        self.kinds = cluster.fault_kinds(rng)
         self.may_have_lost_a_worker = False  # one was silent for so long that masters may give it up
         self._ambushes: list[tuple[int, Callable[[str, SimCall], None]]] = []  # with the messages that may pass first
         self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
@@ -83,14 +81,16 @@ class Faults:
         """Wait until the last fault has ended, and masters have noticed that their disks have space."""
         await asyncio.sleep(self._over_s + 2.0 - self._cluster.now_s)
 
-    def _for_a_while(self, what: str, owner: object, name: str, value: object, usual: object) -> None:
-        seconds = self._duration_s()
+    def _for_a_while(
+        self, what: str, owner: object, name: str, value: object, usual: object, stretch: float = 1
+    ) -> None:
+        seconds = self._duration_s(stretch)
         self._cluster.trace("fault", f"{what} for {seconds:.2f} s")
         setattr(owner, name, value)
         self._cluster.after(seconds, setattr, owner, name, usual)
 
-    def _duration_s(self) -> float:
-        seconds = self._rng.random() * self._rng.choice([0.3, 1.5, 4.0])
+    def _duration_s(self, stretch: float = 1) -> float:
+        seconds = self._rng.random() * self._rng.choice([0.3, 1.5, 4.0]) * stretch
         self._over_s = max(self._over_s, self._cluster.now_s + seconds)
         return seconds
 
@@ -194,6 +194,9 @@ class Faults:
         worker.disk.wipe()
         cluster.data_changed()
 
+    def flip_bit(self) -> None:
+        self._cluster.damage.strike()
+
     def fill_disk(self) -> None:
         """Another program takes the space of a worker's disk, or a master's disk is full."""
         if self._rng.random() < 0.2:
@@ -211,6 +214,12 @@ class Faults:
 
     def remove_bucket(self) -> None:
         self._for_a_while("the bucket is away", self._cluster.bucket, "is_away", True, False)
+
+    def silence_bucket(self) -> None:
+        """Requests get no reply until they time out. It may last long enough for the leader to notice."""
+        bucket = self._cluster.bucket
+        if not bucket.is_silent:
+            self._for_a_while("the bucket is silent", bucket, "is_silent", True, False, stretch=2.5)
 
     def change_bucket(self) -> None:
         """Another program stores, replaces or deletes an object; a new version often has the length of the old one."""

@@ -13,7 +13,6 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLISHING
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.cluster.process import Process
-from tests.sim.cluster.workload import PATHS, key_of
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -100,9 +99,8 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
         if inode.persistence_state == LOST
         for block_id in inode.block_ids
     }
-    keys = set(map(key_of, PATHS))
     for key in bucket.objects:
-        if key not in keys and not key.endswith("/") and key.rpartition("/")[2] not in lost_blocks:
+        if not cluster.is_file(key) and not key.endswith("/") and key.rpartition("/")[2] not in lost_blocks:
             if _is_orphaned_block(cluster, key):
                 cluster.known_faults.add(ORPHANED_BLOCK)
             else:

@@ -10,14 +10,15 @@ import itertools
 import re
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from pyalluxio.client.copy import moving
-from pyalluxio.client.read import file_sources
+from pyalluxio.client.read import block_reader, file_sources
 from pyalluxio.client.read.failover import BlockRead
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
@@ -31,12 +32,13 @@ from pyalluxio.worker.disk import local_blocks
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.disk.local_blocks import BlockReader, LocalBlocks
 from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
+from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.ufs import known_files
 from tests.sim.checker import Violation
 from tests.sim.cluster.cluster import Cluster
-from tests.sim.cluster.faults import kinds_of
-from tests.sim.cluster.system import Change, changed
+from tests.sim.cluster.system import Change, StandIn, changed
+from tests.sim.world import chance
 
 RUNS_MAX = 100
 WRONG_READ = "has read|is persisted and has"
@@ -52,19 +54,21 @@ class Mutant(NamedTuple):
     changes   returns the attributes of the product that are replaced
     symptom   a pattern for the violation; a run that fails in another way has not found this bug
     faults    it cannot show without one of these, so seeds without them are skipped
+    run       the kind of run that shows it
     """
 
     changes: Callable[[], list[Change]]
     symptom: str
     faults: tuple[str, ...]
+    run: type[Cluster]
 
 
 MUTANTS: dict[str, Mutant] = {}
 
 
-def mutant(symptom: str, *faults: str) -> Callable[[Callable[[], list[Change]]], None]:
+def mutant(symptom: str, *faults: str, run: type[Cluster] = Cluster) -> Callable[[Callable[[], list[Change]]], None]:
     """Add a bug under the name of its function."""
-    return lambda changes: MUTANTS.update({changes.__name__: Mutant(changes, symptom, faults)})
+    return lambda changes: MUTANTS.update({changes.__name__: Mutant(changes, symptom, faults, run)})
 
 
 # --- bugs that releases had ------------------------------------------------------------------------------------------
@@ -150,9 +154,37 @@ def block_file_left_open() -> list[Change]:
     def close(self: BlockReader) -> None:
         if self._is_locked:
             self._is_locked = False
-            self._blocks.unlock(self._block)
+            self._blocks.unlock(self.block)
 
     return [(BlockReader, "close", close)]
+
+
+# --- checksums --------------------------------------------------------------------------------------------------------
+
+
+@mutant(WRONG_READ, "flip_bit")
+def block_file_read_unverified() -> list[Change]:
+    """A client that opens a block file on its host does not look for its checksums."""
+    return [(block_reader, "stored_checksums", lambda descriptor, path: None)]
+
+
+@mutant("is replicated with damage", "flip_bit")
+def replica_copied_unverified() -> list[Change]:
+    """A worker that copies a block gets it unverified, as if it were mending one, and computes new checksums."""
+    messages = cache_requests.pb
+    return [(cache_requests, "pb", StandIn(messages, ReadRequest=partial(messages.ReadRequest, isForMending=True)))]
+
+
+@mutant("is persisted with damage", "flip_bit")
+def block_persisted_unverified() -> list[Change]:
+    """A worker does not verify the blocks that it reads for itself."""
+    real = BlockReader.read
+
+    async def read(self: BlockReader, *arguments: Any) -> bytes:
+        self.file.checksums = None
+        return await real(self, *arguments)
+
+    return [(BlockReader, "read", read)]
 
 
 # --- masters and the bucket ------------------------------------------------------------------------------------------
@@ -255,23 +287,24 @@ def source_deleted_before_copy_is_stored() -> list[Change]:
     return [(moving, "_write_type", lambda fs, path: "ASYNC_THROUGH"), (moving, "check_deletable", lambda *_: None)]
 
 
-def find(name: str, runs_max: int = RUNS_MAX) -> str | None:
-    """Return the report of the first seed that shows a bug; None if none of `runs_max` does.
+def find(name: str, first: Iterable[int] = ()) -> tuple[int, str] | None:
+    """Return the first seed that shows a bug, and its report; None if none does. `first` are tried before the others.
 
     Raises:  Violation: that seed fails without the bug, too, so it proves nothing.
     """
     bug = MUTANTS[name]
-    seeds = (seed for seed in itertools.count(1) if not bug.faults or set(bug.faults) & set(kinds_of(seed)))
-    for seed in itertools.islice(seeds, runs_max):
+    kinds = ((seed, bug.run.fault_kinds(chance(seed, "faults"))) for seed in itertools.count(1))
+    seeds = (seed for seed, faults in kinds if not bug.faults or set(bug.faults) & set(faults))
+    for seed in dict.fromkeys((*first, *itertools.islice(seeds, RUNS_MAX))):
         try:
             with changed(*bug.changes()):
-                Cluster(seed).run()
+                bug.run(seed).run()
             continue
         except Violation as violation:
             report, cause = str(violation), str(violation.__cause__)
         if re.search(bug.symptom, cause):
-            Cluster(seed).run()
-            return report
+            bug.run(seed).run()
+            return seed, report
         print(f"{name}: another symptom, {report.splitlines()[0][:200]}", flush=True)
     return None
 
@@ -281,7 +314,7 @@ def main() -> None:
     is_missed = False
     for name in names:
         began_s = time.process_time()
-        report = find(name)
+        _, report = find(name) or (0, None)
         is_missed |= report is None
         shown = "NOT FOUND" if report is None else report if len(names) == 1 else report.splitlines()[0][:200]
         print(f"{name} ({time.process_time() - began_s:.0f} s): {shown}", flush=True)

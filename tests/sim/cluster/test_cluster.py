@@ -21,7 +21,7 @@ import pytest
 
 from tests.scale import IS_FULL
 from tests.sim.checker import Violation
-from tests.sim.cluster import leaks
+from tests.sim.cluster import damage, leaks
 from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
@@ -46,11 +46,13 @@ FAULTS = (
     "no descriptor for a connection",
     "request to a slow bucket",
     "request to a bucket that is away",
+    "request to a bucket that is silent",
+    "bit flipped",
     "object added by another program",
     "object replaced by another program",
 )
 # Runs in which nothing succeeds, no fault strikes or a check is idle would prove nothing.
-EXPECTED = (*CHECKS, *(f"fault: {each}" for each in FAULTS), *(f"done: {each}" for each in OPERATIONS))
+EXPECTED = (*CHECKS, *damage.CHECKS, *(f"fault: {each}" for each in FAULTS), *(f"done: {each}" for each in OPERATIONS))
 
 
 def seeds(seen: Counter[str]) -> Iterator[int]:
@@ -133,12 +135,13 @@ class _LostReply(Cluster):
 
     def __init__(self, path: str, script: Callable[[Client], Awaitable[None]]) -> None:
         super().__init__(1)
-        self._awaited_key, self._script = key_of(path), script
+        self._path, self._script, self._awaited_key = path, script, ""
 
     async def _prepare(self, admin: Client) -> None:
         await admin.write_whole("/b/0", "CACHE_THROUGH")
 
     async def _make_trouble(self) -> None:
+        self._awaited_key = key_of(self._path)
         await self._as_admin(self._script)
         await asyncio.sleep(OUTAGE_S)
 
@@ -159,6 +162,14 @@ def test_a_rename_that_the_bucket_interrupts_is_completed(source: str, target: s
             await admin.fs.rename(source, target)
 
     cluster = _LostReply(moved, rename)
+    cluster.run()
+    assert cluster.checker.seen["fault: reply of the bucket lost"]
+    assert cluster.bucket.content(key_of("/b/0")) is None
+
+
+def test_an_overwrite_that_the_bucket_interrupts_is_completed() -> None:
+    """The stored version was deleted, and the new one, which only the cache was to have, was given up."""
+    cluster = _LostReply("/b/0", lambda admin: admin.write_whole("/b/0", "MUST_CACHE"))
     cluster.run()
     assert cluster.checker.seen["fault: reply of the bucket lost"]
     assert cluster.bucket.content(key_of("/b/0")) is None

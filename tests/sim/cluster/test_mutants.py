@@ -7,17 +7,18 @@ import os
 import pytest
 
 from tests.sim.cluster.mutants import MUTANTS, find
+from tests.sim.shown_by import SHOWN_BY, first_seeds
 
-# One for each kind of check. Most seeds show them, so they stay quick when a change of the product changes every run.
-QUICK = ("checked_and_then_replaced", "pinned_blocks_evicted", "older_version_deleted_early", "block_file_left_open")
+# At least one for each kind of check. Many seeds show them, so they stay quick when their seeds are out of date.
+QUICK = [name for name in MUTANTS if name in SHOWN_BY]
 
 
 @pytest.mark.parametrize("name", MUTANTS if "ALL_MUTANTS" in os.environ else QUICK)
 def test_a_bug_is_found(name: str) -> None:
     """A simulator that never fails could be one that never looks."""
-    report = find(name)
-    assert report is not None, f"{name} is not found"
-    print(report.splitlines()[0])
+    found = find(name, first_seeds(name))
+    assert found is not None, f"{name} is not found"
+    print(found[1].splitlines()[0])
 
 
 def test_every_bug_still_fits_the_product() -> None:
