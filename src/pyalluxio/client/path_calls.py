@@ -527,15 +527,17 @@ class PathCalls:
         """Ask the master to write a file to the under storage; with `wait_s`, wait until that is done.
 
         Raises:   DeadlineExceeded: not persisted within `wait_s`; the master keeps trying.
+                  AlreadyExists: another program has stored a file there, and this one was moved aside.
         """
         plain = self._path(path)
+        file_id = None if wait_s is None else (await self.get_status(plain)).file_id
         wanted = options.schedule_persistence(self._defaults_at(plain), wait_ms=delay_ms)
         await self._master.schedule_persistence(plain, wanted)
         if wait_s is None:
             return
         try:
             async with asyncio.timeout(wait_s):
-                await self._until_persisted(plain, wait_s)
+                await self._until_persisted(plain, file_id, wait_s)
         except AlluxioError:
             raise
         except TimeoutError:
@@ -545,12 +547,13 @@ class PathCalls:
                 f"{plain} was not persisted within {wait_s:g} s; the master keeps trying.{because}"
             ) from None
 
-    async def _until_persisted(self, path: str, wait_s: float) -> None:
+    async def _until_persisted(self, path: str, file_id: int | None, wait_s: float) -> None:
         """Poll until a file is persisted; if that takes long, log the reason."""
         now_s = asyncio.get_running_loop().time
         ends_s, asks_s, reported = now_s() + wait_s, now_s() + PERSIST_REPORT_AFTER_S, ""
         wanted = options.get_status(self._defaults_at(path))
-        while not (await self._master.get_status(path, wanted)).is_persisted:  # the storage may have an older version
+        # Only the master is asked: the storage may have an older version.
+        while not (status := await self._master.get_status(path, wanted)).is_persisted:
             await asyncio.sleep(PERSIST_POLL_S)
             if now_s() >= asks_s:
                 asks_s = now_s() + PERSIST_REPORT_AFTER_S
@@ -559,6 +562,15 @@ class PathCalls:
                     left_s = ends_s - now_s()
                     log.warning("%s is not persisted yet, waiting for up to %.0f s more: %s", path, left_s, why)
                     reported = why
+        if file_id is not None and status.file_id != file_id:
+            from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER  # late: short commands do not load that package
+
+            with contextlib.suppress(NotFound):  # another client has replaced it
+                if f"/{CONFLICTS_FOLDER}/" in (kept := await self.get_file_path(file_id)):
+                    raise AlreadyExists(
+                        f"{path} was not persisted under its name: another program has stored a file there. The "
+                        f"cluster's version is now {kept}; move it to where it belongs, or delete it."
+                    )
 
     # --- mounts -----------------------------------------------------------------------------------------------------
 

@@ -6,7 +6,8 @@ import asyncio
 
 import pytest
 
-from pyalluxio.errors import FailedPrecondition, FileAlreadyExists, StorageUnavailable
+from pyalluxio.errors import AccessDenied, FailedPrecondition, FileAlreadyExists, StorageUnavailable
+from pyalluxio.ufs import Condition
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import (
     ASYNC_THROUGH,
@@ -19,7 +20,6 @@ from tests.unit.master.master_harness import (
 )
 from tests.unit.master.test_overwrite import overwrite, stored, take_place
 from tests.unit.master.test_publications import BEGIN, END, publish, step
-from tests.waiting import until
 
 THEIRS = "/data/d/f"
 
@@ -79,8 +79,8 @@ async def test_overwriting_a_file_that_is_being_persisted(monkeypatch: pytest.Mo
         await cluster.cached_file("/d/f", [worker], persist_wait_ms=0)
         renamed, goes_on, rename_file = asyncio.Event(), asyncio.Event(), disk.ufs.rename_file
 
-        async def rename_slowly(*places: str) -> None:
-            await rename_file(*places)
+        async def rename_slowly(*places: str, condition: Condition | None = None) -> None:
+            await rename_file(*places, condition=condition)
             renamed.set()
             await goes_on.wait()
 
@@ -123,17 +123,19 @@ async def test_renaming_a_stored_file_over_it() -> None:
     disk.check()
 
 
-async def test_persisting_it_says_what_is_in_the_way() -> None:
-    """`fs persist` sent its user to the log of a master that he may not be able to read."""
+async def test_persisting_it_moves_it_to_a_private_folder_of_its_owner() -> None:
+    """The folders of its old path may have been all that kept other users from reading it."""
     async with Disk().master() as cluster:
         worker = await cluster.worker()
         await cluster.through_file("/d/g")
-        await cluster.cached_file("/d/f", [worker], persist_wait_ms=0)
+        file_id = (await cluster.cached_file("/d/f", [worker], persist_wait_ms=0)).fileId
+        await cluster.set("/d/f", owner="ann")
         await cluster.ufs.put(THEIRS, b"theirs")
         await cluster.persist("/d/f", worker)
-        await until(lambda: cluster.master.persistence.history.failures)
-        [failure] = cluster.master.persistence.history.failures
-        assert "/d/f is another program's file, which is kept. Move it elsewhere, or rename or delete" in failure.error
+        kept = f"/.alluxio_conflicts/ann/{file_id}-d__f.conflict"
+        with pytest.raises(AccessDenied):
+            await cluster.status(kept, user="bob")
+        await cluster.delete(kept, user="ann")
         assert await is_kept(cluster)
 
 

@@ -248,7 +248,7 @@ async def test_a_version_that_was_stored_while_the_next_was_written() -> None:
     disk.check()
 
 
-async def test_another_programs_file_is_kept(caplog: pytest.LogCaptureFixture) -> None:
+async def test_another_programs_file_is_kept() -> None:
     """It replaced the older version meanwhile: the cluster must not replace what it has never seen."""
     disk = Disk()
     async with disk.master() as cluster:
@@ -256,6 +256,6 @@ async def test_another_programs_file_is_kept(caplog: pytest.LogCaptureFixture) -
         await disk.ufs.put(STORED, b"theirs")
         await publish(cluster, worker, file_id)
         assert await disk.ufs.read(STORED, 0, 99) == b"theirs"
-        assert (await cluster.status("/d/f", load=messages.NEVER)).persistenceState == "TO_BE_PERSISTED"
-        assert "/d/f is not persisted: the under storage has another file" in caplog.text
+        assert (await cluster.status("/d/f", load=messages.NEVER)).length == len(b"theirs")
+        assert await disk.ufs.read(f"/data/.alluxio_conflicts/root/{file_id}-d__f.conflict", 0, 99) == NEW
     disk.check()

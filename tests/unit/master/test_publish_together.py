@@ -80,7 +80,9 @@ async def test_unusual_files_are_published_one_by_one(folder: Folder) -> None:
     (folder.root / "b").rmdir()
     await folder.cluster.delete("/a/deleted")
     await folder.report()
-    assert await folder.persisted() == {path: path for path in ("/a/1", "/new/f", "/b/vanished", "/a/2")}
+    [kept] = await folder.cluster.names("/.alluxio_conflicts/root")
+    usual = {path: path for path in ("/a/1", "/new/f", "/b/vanished", "/a/2")}
+    assert await folder.persisted() == usual | {kept: "/a/theirs", "/a/theirs": "another program's"}
     assert sorted(path.name for path in (folder.root / "a").iterdir()) == ["1", "2", "theirs"]
     assert (folder.root / "a/theirs").read_text() == "another program's"
 

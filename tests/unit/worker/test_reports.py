@@ -443,6 +443,7 @@ async def test_a_small_file_is_written_without_a_question(tmp_path: Path) -> Non
     async with persisting(tmp_path) as (master, blocks, persister, ufs):
         await put(blocks, A, b"data")
         ordered = replace(order(master, ufs, [A], 4), info=master.files.pop(file_id(1)))
+        ordered.info.ClearField("ufsPath")  # in an order, it asks for a publication under that key
         assert await persister.persist(ordered) is not None
         assert unpublished(ufs).read_bytes() == b"data"
         await blocks.remove(A)

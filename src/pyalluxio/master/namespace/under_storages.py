@@ -29,7 +29,7 @@ from pyalluxio.master.ops.rename import StoredFile
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.path import is_temporary
-from pyalluxio.ufs import fingerprint
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
 from pyalluxio.ufs.local.local import LocalUfs
@@ -515,25 +515,16 @@ async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
                 return StepResult(
                     error=f"{step.temp_ufs_path} has {written.length_bytes} bytes instead of {step.length_bytes}."
                 )
-            if step.temp_ufs_path != step.ufs_path and not await _may_be_replaced(ufs, step, written):
-                log.warning(
-                    "%s is not persisted: the under storage has another file at %s, which is kept, as is the one "
-                    "written to %s. Move that file elsewhere, or rename or remove the one in Alluxio.",
-                    step.path,
-                    step.ufs_path,
-                    step.temp_ufs_path,
-                )
-                return StepResult(
-                    error=f"{step.ufs_path} is another program's file, which is kept. Move it elsewhere, or rename or "
-                    "delete the one in Alluxio."
-                )
             if not ufs.is_object_store:
                 await _set_owner_and_mode(ufs, step)
             if step.temp_ufs_path != step.ufs_path:
-                await ufs.rename_file(step.temp_ufs_path, step.ufs_path)
+                condition = await _condition_for(ufs, step, written)
+                await ufs.rename_file(step.temp_ufs_path, step.ufs_path, condition=condition)
                 published = written
         status = await ufs.status(step.ufs_path)
         group = await _given_group(ufs, step.ufs_path, status, step.group)
+    except ConditionFailed:
+        return StepResult(error=f"{step.ufs_path} is another program's file, which is kept.", is_taken=True)
     except AlluxioError as error:
         if published is None:
             return _failed(error)
@@ -546,11 +537,17 @@ async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
     return StepResult(fingerprint=fingerprint_text(ufs, status), group=group)
 
 
-async def _may_be_replaced(ufs: Ufs, step: steps.PublishPersisted, written: UfsStatus) -> bool:
-    """Return whether the final path of a written file is free, or has a file that is the cluster's own."""
-    if step.older_version and _is_older_version(ufs, step, await ufs.status(step.ufs_path)):
-        return True
-    return await _is_free(ufs, step.ufs_path, step.temp_ufs_path, written)
+async def _condition_for(ufs: Ufs, step: steps.PublishPersisted, written: UfsStatus) -> Condition:
+    """Return the condition that the final path of a written file is free, or still has the cluster's own file.
+
+    Raises:   ConditionFailed: it has another program's.
+    """
+    there = await ufs.status(step.ufs_path)
+    if there is None:
+        return ABSENT
+    if _is_older_version(ufs, step, there) or await _is_free(ufs, step.ufs_path, step.temp_ufs_path, written):
+        return Condition(there.content_hash)
+    raise ABSENT.failure(step.ufs_path)
 
 
 def _is_older_version(ufs: Ufs, step: steps.PublishPersisted, there: UfsStatus | None) -> bool:

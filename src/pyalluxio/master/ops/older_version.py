@@ -68,9 +68,14 @@ def found(context: OpContext, path: str, file_id: int, known: str, fingerprint: 
         return
     recorded = fingerprint_of(inode)
     if (not recorded or is_same(recorded, known)) and not is_same(recorded, fingerprint):
-        entry = UpdateInodeEntry(id=inode.id)
-        record(entry, fingerprint)
-        context.emit(entry)
+        replace(context, inode, fingerprint)
+
+
+def replace(context: OpContext, inode: Inode, fingerprint: str) -> None:
+    """Record another stored version as the one that a file is to replace."""
+    entry = UpdateInodeEntry(id=inode.id)
+    record(entry, fingerprint)
+    context.emit(entry)
 
 
 def forget(entry: UpdateInodeEntry) -> None:

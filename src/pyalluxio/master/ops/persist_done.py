@@ -1,11 +1,11 @@
 """Ends the persistence of a file: it was published in the under storage, or is given up.
 
-A worker writes the file under a temporary name, or in place if the store cannot rename efficiently. `begin` records
-that it is about to be published, `plan` publishes it, `run` records that. After a failure the file keeps waiting: the
-shell tries again until the time limit, then calls `expire`.
+A worker writes the file under a temporary name. `begin` records that it is about to be published, `plan` publishes it,
+`run` records that. In a bucket the worker stores it under its own key instead, between `announce` and `run`. After a
+failure the file keeps waiting: the shell tries again until the time limit, then calls `expire`.
 
-A leader that dies between `plan` and `run` leaves a file in the storage that the namespace does not know. The next
-leader finds it by the record of `begin`, and publishes it again before a client may rename or delete it.
+A leader that dies before `run` leaves a file in the storage that the namespace does not know. The next leader finds it
+by the record of `begin` or `announce`, and completes the publication before a client may rename or delete the file.
 """
 
 from __future__ import annotations
@@ -19,11 +19,13 @@ from pyalluxio.journal.entries import (
     TO_BE_PERSISTED,
     UpdateInodeEntry,
     UpdateInodeFileEntry,
+    XAttrStrategy,
 )
 from pyalluxio.master.ops import checks, create_path, older_version
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
+    MakeDirectory,
     PublishPersisted,
     ReadFingerprint,
     UfsResults,
@@ -32,20 +34,53 @@ from pyalluxio.master.ops.ufs_steps import (
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup, path_of
+from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.master.state.tx import CLUSTER_ID, INODES, TEXTS
 from pyalluxio.ufs import fingerprint as fingerprints
+from pyalluxio.ufs.interface import ABSENT, Condition
 from pyalluxio.ufs.reserved_paths import persist_path
 
 
 def begin(context: OpContext, inode_ids: Iterable[int]) -> None:
     """Record that waiting files are about to be published."""
     for inode_id in inode_ids:
-        inode = _waiting(context, inode_id)
+        inode = waiting(context, inode_id)
         if inode is None:
             continue
         temp_ufs_path = temp_path(context, inode)
         if inode.temp_ufs_path != temp_ufs_path:
             context.emit(UpdateInodeFileEntry(id=inode_id, temp_ufs_path=temp_ufs_path))
+
+
+def announce(context: OpContext, inode: Inode, ufs_path: str, length_bytes: int, content_hash: str) -> Condition:
+    """Record the object that a waiting file is about to get under its own key; return the condition for storing it.
+
+    Raises:  AccessDenied: the under storage is under maintenance.
+    """
+    checks.check_ufs_mode(context, path_of(context.tx, inode), "Persisting a file")
+    record = f"{length_bytes} {content_hash}".encode()
+    context.emit(UpdateInodeFileEntry(id=inode.id, temp_ufs_path=ufs_path))
+    context.emit(
+        UpdateInodeEntry(id=inode.id, xattr={PUBLISHED: record}, xattr_update_strategy=XAttrStrategy.UNION_REPLACE)
+    )
+    older = fingerprints.parse(older_version.fingerprint_of(inode))
+    return ABSENT if older is None else Condition(older.content_hash)
+
+
+def forget_announced(context: OpContext, inode: Inode) -> None:
+    """Remove the records of `begin` and `announce`."""
+    context.emit(UpdateInodeFileEntry(id=inode.id, persist_job_id=NO_PERSIST_JOB, temp_ufs_path=""))
+    if PUBLISHED in (inode.xattr or ()):
+        strategy = XAttrStrategy.DELETE_KEYS
+        context.emit(UpdateInodeEntry(id=inode.id, xattr={PUBLISHED: b""}, xattr_update_strategy=strategy))
+
+
+def forget_older_version(context: OpContext, inode: Inode) -> None:
+    """Record that the under storage no longer has the version that a waiting file was to replace."""
+    if older_version.fingerprint_of(inode):
+        entry = UpdateInodeEntry(id=inode.id)
+        older_version.forget(entry)
+        context.emit(entry)
 
 
 def temp_path(context: ReadContext, inode: Inode) -> str:
@@ -65,18 +100,13 @@ def plan(context: ReadContext, inode_id: int, temp_ufs_path: str) -> tuple[UfsSt
 
     Raises:  AccessDenied: the under storage is under maintenance.
     """
-    inode = _waiting(context, inode_id)
+    inode = waiting(context, inode_id)
     if inode is None:
         return ()
     path = path_of(context.tx, inode)
     checks.check_ufs_mode(context, path, "Persisting a file")
     ufs_path, mount = context.mounts.resolve(path)
-    found = lookup(context.tx, path)
-    steps: list[UfsStep] = []
-    for depth in range(1, len(found.names)):
-        parent, parent_path = found.inodes[depth], found.path_of(depth)
-        if paths.is_below(parent_path, mount.path) and parent.persistence_state != PERSISTED:
-            steps.append(create_path.parent_step(context, parent_path, parent))
+    steps: list[UfsStep] = [*parent_steps(context, path)]
     steps.append(
         PublishPersisted(
             path,
@@ -93,12 +123,22 @@ def plan(context: ReadContext, inode_id: int, temp_ufs_path: str) -> tuple[UfsSt
     return tuple(steps)
 
 
+def parent_steps(context: ReadContext, path: str) -> list[MakeDirectory]:
+    """Return the steps for the directories above an existing path that are not stored yet, top-down."""
+    found, mount = lookup(context.tx, path), context.mounts.mount_of(path)
+    return [
+        create_path.parent_step(context, found.path_of(depth), found.inodes[depth])
+        for depth in range(1, len(found.names))
+        if found.inodes[depth].persistence_state != PERSISTED and paths.is_below(found.path_of(depth), mount.path)
+    ]
+
+
 def run(context: OpContext, inode_id: int, results: UfsResults) -> bool:
     """Record that a file was published; False if it was not, because the storage failed or the file no longer waits.
 
     Raises:  StalePlan: the file was renamed since the plan.
     """
-    inode = _waiting(context, inode_id)
+    inode = waiting(context, inode_id)
     if inode is None:
         return False
     path = path_of(context.tx, inode)
@@ -114,7 +154,7 @@ def plan_stored(context: ReadContext, inode_id: int) -> tuple[UfsStep, ...]:
 
     Masters of 2.9 may queue a persisted file a second time. If no worker has it, it could never be persisted again.
     """
-    inode = _waiting(context, inode_id)
+    inode = waiting(context, inode_id)
     if inode is None or not inode.completed or not inode.ufs_fingerprint:
         return ()
     path = path_of(context.tx, inode)
@@ -127,7 +167,7 @@ def run_stored(context: OpContext, inode_id: int, results: UfsResults) -> bool:
 
     Raises:  StalePlan: the file was renamed since the plan.
     """
-    inode = _waiting(context, inode_id)
+    inode = waiting(context, inode_id)
     if inode is None or not inode.ufs_fingerprint:
         return False
     path = path_of(context.tx, inode)
@@ -158,11 +198,11 @@ def reported(context: OpContext, inode_id: int, fingerprint: str | None) -> bool
 
 def expire(context: OpContext, inode_id: int) -> bool:
     """Give up a file that could not be persisted in time; False if it no longer waits."""
-    inode = _waiting(context, inode_id)
+    inode = waiting(context, inode_id)
     if inode is None:
         return False
     context.emit(UpdateInodeEntry(id=inode.id, persistence_state=NOT_PERSISTED))
-    _forget_job(context, inode)
+    forget_announced(context, inode)
     return True
 
 
@@ -181,7 +221,8 @@ def persist_ancestors(context: OpContext, inode: Inode, path: str, results: UfsR
         at, parent_id = paths.parent(at), parent.parent_id
 
 
-def _waiting(context: ReadContext, inode_id: int) -> Inode | None:
+def waiting(context: ReadContext, inode_id: int) -> Inode | None:
+    """Return a file that is to be persisted, else None."""
     inode = context.tx.get(INODES, inode_id)
     if inode is None or inode.is_directory or inode.persistence_state != TO_BE_PERSISTED:
         return None
@@ -195,14 +236,10 @@ def _record(
 
     results  of paths that are new in the storage, where they may have other groups
     """
-    _forget_job(context, inode)
+    forget_announced(context, inode)
     entry = UpdateInodeEntry(id=inode.id, persistence_state=PERSISTED, ufs_fingerprint=fingerprint)
     entry.group = results.group_at(path)
     if older_version.fingerprint_of(inode):
         older_version.forget(entry)
     context.emit(entry)
     persist_ancestors(context, inode, path, results)
-
-
-def _forget_job(context: OpContext, inode: Inode) -> None:
-    context.emit(UpdateInodeFileEntry(id=inode.id, persist_job_id=NO_PERSIST_JOB, temp_ufs_path=""))

@@ -157,9 +157,9 @@ class PublishPersisted(Struct, frozen=True):
     The file at `temp_ufs_path` must have `length_bytes`, unless that is -1; it gets owner, group and mode and is
     renamed to `ufs_path`. The two are equal if the store writes in place. An existing file at `ufs_path` is only
     replaced if it is the `older_version`, or identical, byte for byte, as an earlier attempt leaves it; any other file
-    is another program's data, is kept, and is an `error`. If the temporary file is missing and the final one has the
-    right length, this is success, unless it is the older version. The result's `fingerprint` is that of the final file;
-    a failure becomes the result's `error`.
+    is another program's data, is kept, and is an `error` with `is_taken`. If the temporary file is missing and the
+    final one has the right length, this is success, unless it is the older version. The result's `fingerprint` is that
+    of the final file; a failure becomes the result's `error`.
 
     older_version  the fingerprint of the file that this one replaces; "" if it replaces none
     """
@@ -228,6 +228,7 @@ class StepResult(Struct, frozen=True):
     is_of_mode    SetAttributes: the storage refused the mode, not the owner or group
     has_vanished  SetAttributes: it failed because the storage no longer has the path
     is_refused    PublishPersisted: the storage is full or read-only
+    is_taken      PublishPersisted: another program's file or directory has the name
     """
 
     fingerprint: str = ""
@@ -245,6 +246,7 @@ class StepResult(Struct, frozen=True):
     is_of_mode: bool = False
     has_vanished: bool = False
     is_refused: bool = False
+    is_taken: bool = False
     is_hash_opaque: bool = False  # ReadFingerprint: as in `UfsStatus`
 
 

@@ -47,25 +47,31 @@ class BlockCopier:
         self._options = options
         self._rng = rng or random.SystemRandom()
 
-    async def write(self, task: OwnTask) -> None:
-        """Write a file to its temporary path.
+    async def write(self, task: OwnTask, into: UfsWriter | None = None) -> None:
+        """Write a file to its temporary path, or into a writer that stays open.
 
         Raises:   the error of the storage or of the last worker; the partial file is deleted.
         """
+        if into is not None:
+            await self._append(task, into)
+            return
         ufs = self._under_storages.of_mount(task.mount_id)
         length_bytes = sum(length_bytes for _, length_bytes in task.blocks)
-        writer = await ufs.create(task.temp_ufs_path, CreateOptions(length_bytes=length_bytes))
-        workers = _Workers(self._options)
+        writer = await ufs.create(task.temp_ufs_path, CreateOptions(length_bytes=length_bytes, xattr=task.xattr))
         try:
-            try:
-                for block_id, length_bytes in task.blocks:
-                    await self._copy(BlockInfo(block_id, length_bytes, 0), workers, ufs, writer)
-            finally:
-                await workers.close()
+            await self._append(task, writer)
         except BaseException:
             await writer.abort()
             raise
         await writer.close()
+
+    async def _append(self, task: OwnTask, writer: UfsWriter) -> None:
+        ufs, workers = self._under_storages.of_mount(task.mount_id), _Workers(self._options)
+        try:
+            for block_id, length_bytes in task.blocks:
+                await self._copy(BlockInfo(block_id, length_bytes, 0), workers, ufs, writer)
+        finally:
+            await workers.close()
 
     async def _copy(self, block: BlockInfo, workers: _Workers, ufs: Ufs, writer: UfsWriter) -> None:
         """Append a block. An error of the writer ends the copy, since the file's content is undefined after it."""

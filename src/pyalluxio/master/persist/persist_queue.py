@@ -164,6 +164,11 @@ class PersistQueue:
                 task.ordered_until_ms = 0
                 del self._ordered[file_id]
 
+    def withdraw(self, file_id: int) -> None:
+        """End the assignment of a file, so that it can be given again at once."""
+        if (task := self._ordered.pop(file_id, None)) is not None:
+            task.ordered_until_ms = 0
+
     def failed(self, file_id: int, now_ms: int, *, is_refused: bool = False) -> None:
         """Record a failed attempt: the file is due again after a pause that doubles.
 

@@ -5,6 +5,10 @@ derived from its id, and reports it. The master then gives the file its final na
 records that. So a concurrent rename or delete never leaves a file under its old name. Official workers cannot persist:
 the master itself reads files from them whose blocks only they have, a few at a time, and also files with blocks that no
 worker had space for.
+
+In a bucket a rename is a copy, so there the worker stores the file under its own key, with the leader's permission
+(`direct_publications`). Only workers of release 0.2 use the temporary name there. Either way the storage decides the
+condition that no other program's file is replaced; a file that meets one is moved aside (`ops/conflicts.py`).
 """
 
 from __future__ import annotations
@@ -15,24 +19,32 @@ from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Collection, Container, Coroutine, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec import Struct, field
 
+from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, UfsRefused
 from pyalluxio.journal.entries import TO_BE_PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import persist_done
+from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.storage_findings import found_status
+from pyalluxio.master.ops import conflicts, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.persist import publish_together
+from pyalluxio.master.persist.direct_publications import Comparison, DirectPublications
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
-from pyalluxio.master.state import inode_tree
+from pyalluxio.master.persist.publications import Place
+from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
+from pyalluxio.ufs import ConditionFailed, CreateOptions, Ufs, UfsWriter, attributes
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.reserved_paths import persist_path
 
 log = logging.getLogger(__name__)
@@ -86,22 +98,34 @@ class PersistHistory(Struct):
 
 
 class Order(Struct, frozen=True):
-    """A file that a worker should write to `temp_ufs_path`: its blocks, in order."""
+    """A file that a worker should write to `temp_ufs_path`: its blocks, in order.
+
+    ufs_path  its key in a bucket, where a worker that is able to stores it instead; "" elsewhere
+    """
 
     file_id: int
     block_ids: tuple[int, ...]
     temp_ufs_path: str
     mount_id: int
     inode: Inode
+    ufs_path: str = ""
 
 
 class OwnTask(Struct, frozen=True):
-    """A file that the master writes itself: its blocks in order, with their lengths."""
+    """A file that the master writes itself: its blocks in order, with their lengths. `ufs_path` as in `Order`."""
 
     file_id: int
     mount_id: int
     temp_ufs_path: str
     blocks: tuple[tuple[int, int], ...]
+    ufs_path: str = ""
+    xattr: Mapping[str, bytes] = field(default_factory=dict)  # those that go into a bucket
+
+
+class Write(Protocol):
+    """Copies the blocks of a file from workers to its temporary path, or into a writer that stays open."""
+
+    def __call__(self, task: OwnTask, into: UfsWriter | None = None, /) -> Awaitable[None]: ...
 
 
 class Persistence:
@@ -111,14 +135,13 @@ class Persistence:
         self,
         master: FileSystemMaster,
         holders: Callable[[int], Sequence[int]],
-        write: Callable[[OwnTask], Awaitable[None]],
+        write: Write,
         wait_ms_max: int,
         registration_count: Callable[[int], int] = lambda worker_id: 1,
         is_stored: Callable[[int], bool] = lambda block_id: False,
     ) -> None:
         """
         holders  the live workers that have a block
-        write    writes a file to its temporary path, reading the blocks from workers
         registration_count  how often a worker has registered here: if this increased since its last assignment, it may
                             have restarted, and then it knows no assignments
         is_stored  whether a block is stored separately in the under storage, because no worker had space for it
@@ -126,6 +149,7 @@ class Persistence:
         self._master = master
         self._holders = holders
         self._write = write
+        self.direct = DirectPublications(master, self)
         self._queue = PersistQueue(wait_ms_max)
         self._asked_ms: dict[int, int] = {}
         self._registration_count = registration_count
@@ -191,6 +215,55 @@ class Persistence:
         self._queue.remove(file_id)
         self._reasons.pop(file_id, None)
 
+    # --- results of publications -----------------------------------------------------------------------------------
+
+    def stored(self, file_id: int, path: str) -> None:
+        self._leave(file_id)
+        self._ended(file_id, path)
+
+    def repeat(self, file_id: int, why: str = "") -> None:
+        """Assign a file again: at once, or after a pause if the attempt has failed for this reason."""
+        if why:
+            self._queue.failed(file_id, self._now_ms())
+            self._ended(file_id, error=why)
+        else:
+            self._queue.withdraw(file_id)
+
+    async def has_content(self, file_id: int, ufs: Ufs, ufs_path: str) -> bool:
+        """Return whether a stored file has the bytes of a waiting one, which are read from workers."""
+        with self._master.view() as context:
+            inode = persist_done.waiting(context, file_id)
+            if inode is None:
+                return False
+            task = self._task_of(context, inode)
+        async with await ufs.open_reader(ufs_path) as reader:
+            if reader.file_bytes != inode.length_bytes:
+                return False
+            try:
+                await self._write(task, Comparison(reader.read))
+            except ConditionFailed:
+                return False
+        return True
+
+    async def set_aside(self, file_id: int, path: str, stored: FoundStatus) -> bool:
+        """Move a waiting file out of the way of another program's; return whether it was still at this path."""
+        with self._master.view() as context:
+            inode = persist_done.waiting(context, file_id)
+            if inode is None:
+                return False
+            changed = (path, conflicts.kept_path(context, inode, path))
+        kept = await self._master.write(
+            None, lambda context: conflicts.set_aside(context, file_id, path, stored), changed
+        )
+        if kept is not None:
+            log.warning(
+                "Another program stored %s before the cluster's version was persisted. The stored version keeps the "
+                "name, and the cluster's is now %s. Move it to where it belongs, or delete it.",
+                path,
+                kept,
+            )
+        return kept is not None
+
     # --- the queue -------------------------------------------------------------------------------------------------
 
     def add(self, file_id: int, wait_ms: int = 0) -> None:
@@ -208,6 +281,8 @@ class Persistence:
         self.history = PersistHistory()
         sweeping = asyncio.create_task(Leftovers(self._master).run(self._look_for_leftovers), name="persist-leftovers")
         sweeping.add_done_callback(_log_mistake)
+        doubting = asyncio.create_task(self.direct.watch_doubts(), name="persist-doubts")
+        doubting.add_done_callback(_log_mistake)
         try:
             await self._find_waiting()
             while True:
@@ -222,7 +297,7 @@ class Persistence:
         except NotLeader:
             return  # the new leader finds the files itself
         finally:
-            for task in (sweeping, *self._own):
+            for task in (sweeping, doubting, *self._own):
                 task.cancel()
 
     async def _own_task_ended(self) -> None:
@@ -325,12 +400,27 @@ class Persistence:
                     if (other := next(able, worker_id)) != worker_id:
                         self._queue.offer(file_id, other)
                     return None
-                mount = context.mounts.mount_of(inode_tree.path_of(context.tx, inode))
-                temp_path = persist_path(mount.ufs_uri, persist_done.cluster_id(context), file_id)
-                orders[file_id] = Order(file_id, inode.block_ids, temp_path, mount.mount_id, inode)
+                mount_id, temp_path, ufs_path = self._places_of(context, inode)
+                orders[file_id] = Order(file_id, inode.block_ids, temp_path, mount_id, inode, ufs_path)
                 return inode.length_bytes
 
             return [orders[file_id] for file_id in self._queue.take(now_ms, ORDERS_MAX, wants, worker_id)]
+
+    def _places_of(self, context: ReadContext, inode: Inode) -> tuple[int, str, str]:
+        """Return a file's mount, its temporary path, and its key if it can be stored there directly, else ""."""
+        ufs_path, mount = context.mounts.resolve(inode_tree.path_of(context.tx, inode))
+        temp_path = persist_path(mount.ufs_uri, persist_done.cluster_id(context), inode.id)
+        try:
+            is_bucket = isinstance(self._master.under_storages.of_mount(mount.mount_id), ObjectUfs)
+        except AlluxioError:
+            is_bucket = False  # the attempt reports why it cannot be opened
+        is_direct = is_bucket and features.is_on(context.tx, features.Feature.DIRECT_PERSISTENCE)
+        return mount.mount_id, temp_path, ufs_path if is_direct else ""
+
+    def _task_of(self, context: ReadContext, inode: Inode) -> OwnTask:
+        mount_id, temp_path, ufs_path = self._places_of(context, inode)
+        xattr = attributes.of_object(inode.xattr)
+        return OwnTask(inode.id, mount_id, temp_path, block_lengths(inode), ufs_path, xattr)
 
     async def _publish_all(self, file_ids: Collection[int]) -> None:
         """Publish the files that a worker has written, several at a time: they share their commits."""
@@ -366,9 +456,18 @@ class Persistence:
 
     async def _finish(self, file_id: int) -> None:
         try:
-            await self._publish(file_id)
+            with self._master.view() as context:
+                inode = persist_done.waiting(context, file_id)
+                announced = None if inode is None else write_through.published(inode)
+                mount_id, temp_path, _ = (0, "", "") if inode is None else self._places_of(context, inode)
+            if inode is None or announced is None or inode.temp_ufs_path == temp_path:
+                await self._publish(file_id)
+            else:
+                await self.direct.finish(Place(file_id, mount_id, inode.temp_ufs_path), Content(*announced))
         except NotLeader:
             return
+        except AlluxioError as error:
+            log.info("Whether file %d is stored already is checked again later: %s", file_id, error)
 
     def _waiting(self, inode: Inode | None, file_id: int) -> Inode | None:
         """Return the inode if it is to be persisted; otherwise remove the file from the queue."""
@@ -397,11 +496,7 @@ class Persistence:
                 inode = self._waiting(context.tx.get(INODES, file_id), file_id)
                 if inode is None or self._has_able_worker(inode):
                     return None
-                path = inode_tree.path_of(context.tx, inode)
-                mount = context.mounts.mount_of(path)
-                tasks[file_id] = OwnTask(
-                    file_id, mount.mount_id, persist_done.temp_path(context, inode), block_lengths(inode)
-                )
+                tasks[file_id] = self._task_of(context, inode)
                 return inode.length_bytes
 
             for file_id in self._queue.take(now_ms, free, wants):
@@ -442,6 +537,9 @@ class Persistence:
 
     async def _do_own(self, task: OwnTask) -> None:
         try:
+            if task.ufs_path:
+                await self._store_directly(task)
+                return
             await self._write(task)
         except AlluxioError as error:
             self._ended(task.file_id, error=error)
@@ -453,6 +551,19 @@ class Persistence:
             await self._publish_all((task.file_id,))
         except NotLeader:
             return  # the new leader publishes the written file, or writes it again
+
+    async def _store_directly(self, task: OwnTask) -> None:
+        length_bytes = sum(length_bytes for _, length_bytes in task.blocks)
+        ufs = self._master.under_storages.of_mount(task.mount_id)
+        writer = await ufs.create(task.ufs_path, CreateOptions(length_bytes=length_bytes, xattr=task.xattr))
+        try:
+            await self._write(task, writer)
+            await self.direct.close(Place(task.file_id, task.mount_id, task.ufs_path), writer, length_bytes)
+        except (ConditionFailed, FileDoesNotExist, NotLeader):
+            await writer.abort()  # the publication has decided how the file goes on, or the next leader does
+        except BaseException:
+            await writer.abort()
+            raise
 
     async def _publish(self, file_id: int) -> None:
         """Give a written file its final name and record it; if its inode was deleted meanwhile, remove it."""
@@ -478,8 +589,9 @@ class Persistence:
         except AlluxioError as error:
             done, failure = False, StepResult(error=str(error))
         if done:
-            self._leave(file_id)
-            self._ended(file_id, path)
+            self.stored(file_id, path)
+        elif failure is not None and failure.is_taken and await self._make_way(file_id, path):
+            await self._publish(file_id)
         elif failure is None or failure.error is None:
             # Another attempt published it while this one waited for the lock.
             self._leave(file_id)
@@ -487,6 +599,22 @@ class Persistence:
         else:
             self._queue.failed(file_id, self._now_ms(), is_refused=failure.is_refused)
             self._ended(file_id, path, f"It was written, but could not be renamed to its final name: {failure.error}")
+
+    async def _make_way(self, file_id: int, path: str) -> bool:
+        """Move a written file aside whose name is taken in the storage; return whether it can be published now."""
+        with self._master.view() as context:
+            ufs_path, mount = context.mounts.resolve(path)
+        try:
+            ufs = self._master.under_storages.of_mount(mount.mount_id)
+            status = await ufs.status(ufs_path)
+            if status is None:
+                return False
+            return await self.set_aside(file_id, path, found_status(ufs, status, paths.name(path)))
+        except NotLeader:
+            raise
+        except AlluxioError as error:
+            log.warning("%s has met another program's file, and cannot be moved aside: %s", path, error)
+            return False
 
     async def _discard(self, file_id: int) -> None:
         """Remove the content of a file that was deleted while a worker wrote it, from whichever mount has it."""

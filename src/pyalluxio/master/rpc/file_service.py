@@ -124,13 +124,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
+        may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
         with self._metadata.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
         if creation.overwrite and not is_only_here:
             self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
             if is_looked_up:  # a file that it overwrites is deleted, or stays at another path than the new one
                 self._master.published.found_free(reply.fileInfo.fileId, self._master.clock.monotonic_s())
-            if not creation.write_type.is_through:
+            if may_replace:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
         reply.knowsFileIds = True
         if writer.if_file_id is not None:
@@ -138,6 +139,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
         return reply
+
+    def _is_free(self, path: str) -> bool:
+        """Return whether the storage lacked a path within its maximum age. A file that appears later is a conflict."""
+        with self._master.view() as context:
+            return not get_status.exists(context, path) and self._metadata.is_current(path)
 
     def _condition(self, user: str, options: messages.CreateFilePOptions) -> int | None:
         """Return the id of the file that a new one must replace."""
@@ -348,6 +354,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             await empty_prefixes.delete_key(self._master, call.user, wanted)
         else:
             await self._master.change(call.user, wanted)
+        if file_id is not None:
+            empty_prefixes.keep_after_failed_write(self._master, wanted.path)
         if left is not None:  # the loser of a race reads the winner's file next
             await self._targets.compare(left)
         return messages.DeletePResponse()

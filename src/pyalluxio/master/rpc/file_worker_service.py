@@ -93,7 +93,8 @@ class FileSystemMasterWorkerService:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
         if request.options.HasField("publication"):
             step = request.options.publication
-            reply = await (self._targets if step.targetUfsPath else self._publications).answer(request.mountId, step)
+            written = self._targets if step.targetUfsPath else self._publications
+            reply = await (self._persistence.direct if step.isPersisted else written).answer(request.mountId, step)
             return messages.GetUfsInfoPResponse(publication=reply)
         with self._master.view(call.user) as context:
             mount = context.mounts.by_id(request.mountId)
@@ -148,6 +149,8 @@ def _persist_file(order: Order) -> Any:
         mode=inode.mode,
         xattr=of_object(inode.xattr),
     )
+    if order.ufs_path:
+        info.ufsPath = order.ufs_path
     return messages.PersistFile(
         fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path, fileInfo=info
     )

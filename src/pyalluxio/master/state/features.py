@@ -37,6 +37,8 @@ class Feature(Enum):
     CONDITIONAL_REPLACE = (3, "a file replaces another one only if the path still has it")
     # An older leader could not read the intent of such a deletion.
     DELETED_KEYS = (3, "a deletion by the S3 endpoint leaves no folder marker")
+    # An older leader would take any object of the right length for that of a file whose publication was begun.
+    DIRECT_PERSISTENCE = (3, "a file is persisted under its own key in a bucket")
 
     @property
     def level(self) -> int:

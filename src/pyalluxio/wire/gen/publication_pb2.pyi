@@ -15,7 +15,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,7 @@ class Step(_message.Message):
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     ISTAKEN_FIELD_NUMBER: _ClassVar[int]
+    ISPERSISTED_FIELD_NUMBER: _ClassVar[int]
     TARGETUFSPATH_FIELD_NUMBER: _ClassVar[int]
     ONLYNEW_FIELD_NUMBER: _ClassVar[int]
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
@@ -34,11 +35,12 @@ class Step(_message.Message):
     length: int
     contentHash: str
     isTaken: bool
+    isPersisted: bool
     targetUfsPath: str
     onlyNew: bool
     ifFileId: int
     isRenewal: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ...) -> None: ...
 
 class Reply(_message.Message):
     __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets")

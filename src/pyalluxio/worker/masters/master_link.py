@@ -45,7 +45,8 @@ CALL_TIMEOUT_S = 60.0
 class PersistOrder(Struct, frozen=True):
     """A file to be written to `temp_ufs_path`: its blocks, in order; if empty, they must be requested.
 
-    info  its FileInfo message at the time of the order; None: it must be requested
+    info  its FileInfo message at the time of the order; None: it must be requested. If it has a `ufsPath`, the master
+          lets the worker publish the file there instead
     """
 
     file_id: int

@@ -4,6 +4,9 @@ The master sends a file's id, its blocks and a temporary name; this worker copie
 in the under storage and reports that with its next heartbeat. The master then gives the file its final name, which may
 have changed meanwhile. A file that fails is tried again a few times, after pauses that double; then it waits until the
 master assigns it again.
+
+In a bucket, the master also sends the file's key. The worker then stores it there with the master's permission, like a
+file that is written through, and the end of that publication is its report.
 """
 
 from __future__ import annotations
@@ -14,23 +17,27 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, suppress
 from typing import Any
 
+from msgspec.structs import replace
+
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
     InvariantViolated,
     NotFound,
     UfsError,
+    UfsFileDoesNotExist,
     UfsRefused,
     Unavailable,
 )
 from pyalluxio.ids import BlockId
 from pyalluxio.retry import RetryPolicy, is_retryable
-from pyalluxio.ufs import CreateOptions, UfsWriter, fingerprint
+from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes, fingerprint
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
+from pyalluxio.worker.ufs.publishing import Publication
 from pyalluxio.worker.ufs.ufs_mounts import Mount, UfsMounts
 
 log = logging.getLogger(__name__)
@@ -71,6 +78,7 @@ class Persister:
         self._timeout_s = timeout_s
         self._queue: asyncio.Queue[PersistOrder] = asyncio.Queue()
         self._busy: set[int] = set()
+        self._later: dict[int, PersistOrder] = {}  # orders for busy files, perhaps with a new key
         self._done: dict[int, str] = {}  # file id -> fingerprint, until the master has recorded it
         self._failures: dict[int, int] = {}  # busy file id -> failed attempts
         self._reasons: dict[int, str] = {}  # why files were not written, for the next report
@@ -129,20 +137,29 @@ class Persister:
         for file_id in reported:
             del self._done[file_id]
         for order in orders:
-            if order.file_id not in self._busy and order.file_id not in self._done and len(self._busy) < FILES_MAX:
-                self._busy.add(order.file_id)
-                self._queue.put_nowait(order)
+            self._accept(order)
         return len(orders)
+
+    def _accept(self, order: PersistOrder) -> None:
+        if order.file_id in self._busy:
+            self._later[order.file_id] = order
+        elif order.file_id not in self._done and len(self._busy) < FILES_MAX:
+            self._busy.add(order.file_id)
+            self._queue.put_nowait(order)
 
     async def _work(self) -> None:
         while True:
             order = await self._queue.get()
             try:
                 text = await self.persist(order)
-                if text is not None:
+                if text:
                     self._done[order.file_id] = text
+                if text is not None:
                     self._metrics.add(counters.FILES_PERSISTED)
+                later = self._later.get(order.file_id)
                 self._leave(order.file_id)
+                if text is None and later is not None:
+                    self._accept(later)  # the master would not repeat this order for a minute
                 self._something_is_done.set()
             except AlluxioError as error:
                 self._fail(order, error)
@@ -168,12 +185,16 @@ class Persister:
 
     def _leave(self, file_id: int) -> None:
         self._busy.discard(file_id)
+        self._later.pop(file_id, None)
         self._failures.pop(file_id, None)
         if not self._busy:
             self._is_idle.set()
 
     async def persist(self, order: PersistOrder) -> str | None:
-        """Write one file; return its fingerprint, or None if the file was deleted meanwhile."""
+        """Write one file, and return the fingerprint to report; "" if the master has recorded the file already.
+
+        None if the order is outdated: the file was deleted or renamed, or another object has its key.
+        """
         # A further attempt may have another mount, and a large file is worth the question whether it still exists.
         is_known = order.info is not None and order.info.length <= _COPY_BYTES and order.file_id not in self._failures
         info = order.info if is_known else await self._file(order.file_id)
@@ -186,11 +207,11 @@ class Persister:
                 return None
             raise
 
-    async def _write(self, order: PersistOrder, info: Any) -> str:
+    async def _write(self, order: PersistOrder, info: Any) -> str | None:
+        if order.info is not None and order.info.ufsPath:
+            return await self._publish(order, order.info)
         path, mount = order.temp_ufs_path, await self._mounts.get(info.mountId)
-        options = CreateOptions(
-            info.owner, info.group, info.mode & 0o777, length_bytes=info.length, is_provisional=True
-        )
+        options = replace(_options_of(info), is_provisional=True)
         async with aclosing(self._content(order, info, mount)) as parts:
             if info.length <= _COPY_BYTES:
                 status = await mount.ufs.write(path, b"".join([part async for part in parts]), options)
@@ -201,6 +222,32 @@ class Persister:
             raise UfsError(f"{path} does not have {info.length} bytes after it was written.")
         log.debug("Wrote file %d to %s for the master to publish", order.file_id, path)
         return fingerprint.of_status(mount.ufs.type_name, status).text()
+
+    async def _publish(self, order: PersistOrder, info: Any) -> str | None:
+        """Store a file under its key in a bucket; return as `persist`."""
+        mount = await self._mounts.get(info.mountId)
+        publication = Publication(self._ask_master, info.mountId, info.ufsPath, order.file_id, "")
+        writer = await mount.ufs.create(info.ufsPath, _options_of(info))
+        try:
+            async with aclosing(self._content(order, info, mount)) as parts:
+                async for part in parts:
+                    await writer.write(part)
+            async with publication.agreed(info.length, await writer.expected_hash()) as published:
+                published.content_hash = await writer.close(condition=published.condition)
+                published.length_bytes = info.length
+        except (ConditionFailed, NotFound) as error:
+            await writer.abort()
+            if isinstance(error, (BlockDoesNotExist, UfsFileDoesNotExist)):
+                raise
+            return None
+        except BaseException:
+            await writer.abort()
+            raise
+        return ""
+
+    async def _ask_master(self, request: Any) -> Any:
+        request.options.publication.isPersisted = True
+        return await self._link.ask_of_mount(request)
 
     async def _file(self, file_id: int) -> Any | None:
         try:
@@ -227,6 +274,11 @@ class Persister:
                 reader.close()
         if length_bytes != info.length:
             raise Unavailable(f"File {order.file_id} has {info.length} bytes; its blocks here have {length_bytes}.")
+
+
+def _options_of(info: Any) -> CreateOptions:
+    xattr = attributes.of_object(info.xattr)
+    return CreateOptions(info.owner, info.group, info.mode & 0o777, length_bytes=info.length, xattr=xattr)
 
 
 async def _write_parts(writer: UfsWriter, parts: AsyncIterator[bytes]) -> None:

@@ -1,0 +1,109 @@
+"""Files that were written asynchronously, and met another program's file at their path in the under storage.
+
+The stored file keeps the name, because other readers of the storage may rely on it already. The cluster's file is moved
+to `<mount point>/.alluxio_conflicts/<owner>/`, and is persisted there like any other. That is outside of every table's
+folder, and its name gets a suffix that no reader of a table format looks for.
+
+These folders are the only record of conflicts. So the record survives a fail-over, every version of the masters keeps
+it, and a user resolves a conflict by moving or deleting the file.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import NamedTuple
+
+from pyalluxio import path as paths
+from pyalluxio.errors import InvalidPath
+from pyalluxio.journal.entries import RenameEntry, UpdateInodeEntry
+from pyalluxio.master.ops import create_path, load_metadata, older_version, persist_done
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.create_path import CreateRequest
+from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import children, lookup, path_of
+from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
+
+SUFFIX = ".conflict"
+NAME_BYTES_MAX = 180  # of the old path in the new name; file systems allow 255 bytes with id, suffix and temporary mark
+OWNERS_MAX = 1000  # whose conflicts are counted in one mount
+EXAMPLES_MAX = 5
+
+
+class Conflicts(NamedTuple):
+    """How many conflicts are not resolved, and some of their files."""
+
+    file_count: int
+    examples: list[Inode]
+
+
+def kept_path(context: ReadContext, inode: Inode, path: str) -> str:
+    """Return where a file is kept after a conflict; the name has its id and the end of its old path."""
+    mount_point = context.mounts.mount_of(path).path
+    old = paths.relative(path, mount_point).replace("/", "__").encode("utf-8", "replace")
+    name = f"{inode.id}-{old[-NAME_BYTES_MAX:].decode('utf-8', 'ignore')}{SUFFIX}"
+    owner = "".join(each if each.isalnum() or each in "-_@" else f"%{ord(each):02X}" for each in inode.owner)
+    return paths.join(mount_point, f"{CONFLICTS_FOLDER}/{owner[:NAME_BYTES_MAX] or '%'}/{name}")
+
+
+def set_aside(context: OpContext, file_id: int, path: str, stored: FoundStatus) -> str | None:
+    """Move a waiting file out of the way of a stored one, which takes its path; return the file's new path.
+
+    None if it no longer waits at that path, or the stored file is the version that it is meant to replace.
+
+    Raises:  InvalidPath: a file or a mount point is in the way of the new path.
+    """
+    inode = persist_done.waiting(context, file_id)
+    if inode is None or path_of(context.tx, inode) != path or older_version.is_at(inode, stored.fingerprint):
+        return None
+    new_path = kept_path(context, inode, path)
+    mounts = context.mounts
+    if lookup(context.tx, new_path).is_complete or mounts.mount_of(new_path).path != mounts.mount_of(path).path:
+        raise InvalidPath(f'"{path}" cannot be kept at "{new_path}", which is taken. Rename or delete one of them.')
+    folder = _owners_folder(context, paths.parent(new_path), inode)
+    context.emit(
+        RenameEntry(
+            id=file_id,
+            op_time_ms=context.now_ms,
+            new_parent_id=folder.id,
+            new_name=paths.name(new_path),
+            path=path,
+            new_path=new_path,
+        )
+    )
+    persist_done.forget_older_version(context, inode)
+    persist_done.forget_announced(context, inode)
+    options = LoadOptions(inode.block_size_bytes)
+    if load_metadata.problem_of(inode.name, stored, options) is None:
+        load_metadata.load_path(context, path, {path: stored}, options)
+    return new_path
+
+
+def _owners_folder(context: OpContext, path: str, file: Inode) -> Inode:
+    """Return the folder for a file's owner. It is private, since the folders of the old path may have been."""
+    found = lookup(context.tx, path)
+    folder, request = found.deepest, CreateRequest(path)
+    if not folder.is_directory:
+        raise InvalidPath(f'"{path}" is a file, but is needed as a folder for conflicts. Rename or delete it.')
+    if len(found.missing) == 2:
+        folder = create_path.add_directory(context, folder, paths.parent(path), 0o755, request, {}, None)
+    if not found.is_complete:
+        folder = create_path.add_directory(context, folder, path, 0o700, request, {}, None)
+        context.emit(UpdateInodeEntry(id=folder.id, owner=file.owner or None, group=file.group or None))
+    return folder
+
+
+def unresolved(context: ReadContext) -> Conflicts:
+    """Return the conflicts of all mounts. It reads one inode for each owner that ever had one."""
+    tx, file_count, examples = context.tx, 0, list[Inode]()
+    for mount_point in context.mounts.mounts:
+        try:
+            top = lookup(tx, paths.join(mount_point, CONFLICTS_FOLDER)).inode
+        except InvalidPath:
+            continue
+        for _, folder_id in islice(children(tx, top.id), OWNERS_MAX) if top is not None else ():
+            file_count += inode_of(tx, folder_id).child_count
+            files = islice(children(tx, folder_id), EXAMPLES_MAX - len(examples))
+            examples += [inode_of(tx, file_id) for _, file_id in files]
+    return Conflicts(file_count, examples)
