@@ -135,6 +135,7 @@ METRICS = (
         LEADER,
         "files with such blocks, which cannot be read; evicted files do not count",
     ),
+    Metric("Master.FilesInConflict", GAUGE, LEADER, "files that met another program's, and are kept aside"),
     Metric("Master.FilesPinned", GAUGE, LEADER, "files that are pinned"),
     Metric("Master.ReplicationLimitedFiles", GAUGE, LEADER, "files with a maximum number of copies"),
     Metric("Master.TTLInodes", GAUGE, LEADER, "files and folders with a time to live"),

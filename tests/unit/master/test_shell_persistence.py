@@ -13,6 +13,7 @@ from pyalluxio.errors import AlluxioError, FailedPrecondition, UfsError, UfsRefu
 from pyalluxio.master.persist import persistence
 from pyalluxio.master.persist.persistence import OwnTask
 from pyalluxio.master.rpc import mount_calls
+from pyalluxio.processes.master.master_gauges import master_gauges
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
@@ -106,14 +107,18 @@ async def test_a_file_that_appeared_under_the_name_is_kept(foreign: bytes, caplo
         worker, file_id = await ordered(cluster, "/f")
         await disk.ufs.put("/data/f", foreign)
         await cluster.heartbeat(worker, [file_id])
-        assert await state(cluster, "/f") == "TO_BE_PERSISTED"
+        kept = f"/.alluxio_conflicts/root/{file_id}-f.conflict"
+        assert (await cluster.status("/f", load=messages.NEVER)).length == len(foreign)
+        assert await state(cluster, kept) == "PERSISTED"
         assert await disk.ufs.read("/data/f", 0, 99) == foreign
-        assert await disk.ufs.read(cluster.temp_path(file_id), 0, 99) == b"12345"
-        assert "/f is not persisted: the under storage has another file at " in caplog.text
-        await disk.ufs.delete_file("/data/f")
-        await cluster.heartbeat(worker, [file_id])
-        assert await state(cluster, "/f") == "PERSISTED"
-        assert await disk.ufs.read("/data/f", 0, 99) == b"12345"
+        assert await disk.ufs.read(f"/data{kept}", 0, 99) == b"12345"
+        assert f"The stored version keeps the name, and the cluster's is now {kept}." in caplog.text
+        assert master_gauges(cluster.master)["Master.FilesInConflict"] == 1
+    async with disk.master() as cluster:
+        assert master_gauges(cluster.master)["Master.FilesInConflict"] == 1, "the next leader knows of it"
+        await cluster.rename(kept, "/ours")
+        assert master_gauges(cluster.master)["Master.FilesInConflict"] == 0
+        assert await disk.ufs.read("/data/ours", 0, 99) == b"12345"
     disk.check()
 
 
@@ -264,8 +269,8 @@ async def test_storage_that_fails_right_after_the_end(monkeypatch: pytest.Monkey
         worker, file_id = await ordered(cluster, "/f")
         rename_file = disk.ufs.rename_file
 
-        async def last_answer(source: str, target: str) -> None:
-            await rename_file(source, target)
+        async def last_answer(source: str, target: str, **options: Any) -> None:
+            await rename_file(source, target, **options)
             disk.ufs.break_down("status")
 
         with monkeypatch.context() as patch:

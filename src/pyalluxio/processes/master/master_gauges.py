@@ -19,6 +19,7 @@ from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatch
 from pyalluxio.master.namespace.ufs_sync import SyncCounts
+from pyalluxio.master.ops import conflicts
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, MOUNTS, NEXT_SEQUENCE, PINNED, REPLICATION_LIMITED, TTL
 from pyalluxio.obs.exposition import Numbers, Samples, text_of
@@ -59,6 +60,7 @@ def master_gauges(master: Master) -> dict[str, float]:
     """Return the `Master.` gauges of a leader, each available without scanning all paths or blocks."""
     with master.committed_state() as tx:
         gauges = {
+            "Master.FilesInConflict": conflicts.unresolved(master.file_system.read_context(tx)).file_count,
             "Master.FilesPinned": tx.count(PINNED),
             "Master.ReplicationLimitedFiles": tx.count(REPLICATION_LIMITED),
             "Master.TTLInodes": tx.count(TTL),

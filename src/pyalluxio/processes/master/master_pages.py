@@ -18,6 +18,7 @@ from pyalluxio.master.cluster.config_report import ServerConfiguration, servers_
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobRequest
 from pyalluxio.master.master import BlockPlaces, Master
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
+from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.mount import is_open_by_default
 from pyalluxio.master.rpc.file_service import SERVICE as FILES_OF_CLIENTS
@@ -172,6 +173,8 @@ class MasterPages:
             missing = blocks.registry.blocks.missing
             lost = filter(None, (tx.get(INODES, file_id) for file_id in missing.some_files(LOST_EXAMPLES_MAX)))
             lost_paths = sorted(filter(None, map(Listed(context).path_of, lost)))
+            conflicts = unresolved(context)
+            conflict_paths = sorted(filter(None, map(Listed(context).path_of, conflicts.examples)))
             has_open_mounts = is_serving and is_open_by_default(context)
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
         if is_serving:
@@ -205,6 +208,8 @@ class MasterPages:
             persists_fail=self._persists_fail(now_ms),
             lost_file_count=missing.file_count,
             lost_paths=lost_paths,
+            conflict_count=conflicts.file_count if is_serving else 0,
+            conflict_paths=conflict_paths,
             reverted_count=len(master.lost_files.lost_versions),
             lost_version_paths=version_paths,
             has_open_mounts=has_open_mounts,

@@ -17,6 +17,7 @@ from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
 from pyalluxio.path import without_mark
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.web.master_facts import MasterFacts
 from pyalluxio.web.views import words
 from pyalluxio.web.views.quorum import QuorumView
@@ -201,6 +202,17 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
             f"Write each again, or copy it back if the worker returns. Lost versions stay for {KEPT_DAYS} days under "
             f"the hidden names in master.log{f', such as {hidden[0]}' if hidden else ''}; `alluxio fs rm` of these "
             "ends this report.",
+        )
+    if facts.conflict_count:
+        count = "1 file" if facts.conflict_count == 1 else f"{facts.conflict_count:,} files"
+        names = f": {_named(facts.conflict_paths, facts.conflict_count)}" if facts.conflict_paths else ""
+        yield Problem(
+            "conflicts",
+            ERROR,
+            f"Another program stored its own version of {count} before the cluster's was persisted. That version keeps "
+            f"the name, and the cluster's is in {CONFLICTS_FOLDER} below the mount point{names}.",
+            "Compare the two. Move the cluster's version to where it belongs with `alluxio fs mv`, or delete it with "
+            "`alluxio fs rm`; either ends this report.",
         )
     if facts.has_open_mounts:
         yield Problem(

@@ -1,0 +1,251 @@
+"""What folders, deletions and asynchronous writes cost in a bucket, and what they leave there."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.errors import AlreadyExists
+from tests.e2e import cluster, proxy
+from tests.odd_service import Answer, OddService, Request, odd_service
+from tests.s3_server import S3Server, s3_server
+from tests.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+
+@dataclass
+class Front:
+    """A cluster and its endpoint in front of a service whose requests are recorded."""
+
+    service: S3Server
+    recorder: OddService
+    servers: cluster.Cluster
+    fs: FileSystem
+    s3: Any
+    name: str = ""  # of the test's own bucket, which is mounted under that name
+
+    def stored(self) -> list[str]:
+        return self.service.keys(self.name)
+
+    def content(self, key: str) -> bytes:
+        return proxy.content(self.service.client, self.name, key)
+
+    def wait_for(self, key: str) -> None:
+        """Wait until the cluster has persisted a file."""
+        wait_until(lambda: self.fs.get_status(f"/{self.name}/{key}", load_metadata_type="NEVER").is_persisted)
+
+    def requests(self) -> list[str]:
+        """Return the requests to the test's bucket since the last call, without the master's checks of its own."""
+        seen, self.recorder.requests = self.recorder.requests, []
+        return [
+            f"LIST {each.query.get('prefix', '')}"
+            if "list-type" in each.query
+            else f"{each.method} {each.path.removeprefix(f'/{self.name}/')}"
+            if "list-type" in each.query
+            else f"{each.method} {each.path.partition(f'/{self.name}/')[2]}"
+            for each in seen
+            if each.path.startswith(f"/{self.name}") and ".alluxio_probe" not in each.target
+            if each.query.get("prefix") != ".alluxio_ufs_persistence/" and "acl" not in each.query
+        ]
+
+    def changes(self) -> list[str]:
+        return [each for each in self.requests() if each.startswith(("PUT", "POST", "DELETE"))]
+
+    def prefixes(self, prefix: str = "") -> list[str]:
+        listing = self.s3.list_objects_v2(Bucket=self.name, Prefix=prefix, Delimiter="/")
+        return [each["Prefix"] for each in listing.get("CommonPrefixes", ())]
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Front]:
+    folder = tmp_path_factory.mktemp("bucket-requests")
+    with (
+        s3_server() as service,
+        odd_service(service.endpoint) as recorder,
+        cluster.running(folder) as servers,
+        servers.file_system() as fs,
+        proxy.running(folder / "proxy", servers.client) as endpoint,
+    ):
+        yield Front(service, recorder, servers, fs, endpoint.s3())
+
+
+@pytest.fixture
+def front(shared: Front) -> Front:
+    shared.name = shared.service.new_bucket()
+    options = shared.service.options | {"alluxio.underfs.s3.endpoint": shared.recorder.endpoint}
+    shared.fs.mount(f"/{shared.name}", f"s3://{shared.name}/", properties=options)
+    shared.fs.list_status(f"/{shared.name}")
+    shared.recorder.requests.clear()
+    return shared
+
+
+# --- folders -------------------------------------------------------------------------------------------------------
+
+
+def test_parents_cost_no_request_and_mkdir_one(front: Front) -> None:
+    """Each level of a partitioned table would cost seven round trips, and leave a marker that nobody asked for."""
+    fs, top = front.fs, f"/{front.name}"
+    fs.create_directory(f"{top}/made", write_type="CACHE_THROUGH")
+    assert front.requests() == ["PUT made/"]
+    fs.write_bytes(f"{top}/a/b/c/f", b"x", write_type="CACHE_THROUGH", recursive=True)
+    front.s3.put_object(Bucket=front.name, Key="d/e/f/g", Body=b"x")
+    assert not [each for each in front.requests() if each.endswith((" a/b", " a/b/", " d/e", " d/e/"))]
+    assert front.stored() == ["a/b/c/f", "d/e/f/g", "made/"]
+    owner = fs.get_status(f"{top}/a/b").owner
+    assert fs.get_status(f"{top}/a/b", sync_interval_ms=0).owner == owner
+
+
+def test_a_prefix_ends_with_its_last_key(front: Front) -> None:
+    """Programs that find partitions by listing would see deleted ones, and the bucket would fill with markers."""
+    s3, name = front.s3, front.name
+    front.service.put(name, "loaded/deep/f")
+    front.fs.list_status(f"/{name}", recursive=True, sync_interval_ms=0)
+    for key in ("own/deep/f", "own/deep/g"):
+        s3.put_object(Bucket=name, Key=key, Body=b"x")
+    front.requests()
+    s3.delete_object(Bucket=name, Key="own/deep/f")
+    assert front.requests() == ["DELETE own/deep/f"]
+    for key in ("own/deep/g", "loaded/deep/f"):
+        s3.delete_object(Bucket=name, Key=key)
+    assert front.changes() == ["DELETE own/deep/g", "DELETE loaded/deep/f"]
+    assert (front.stored(), front.prefixes(), proxy.keys_of(s3, name)) == ([], [], [])
+
+
+def test_markers_come_and_go_as_the_client_says(front: Front) -> None:
+    """Consoles and Hadoop keep empty folders by markers, whether they write them before or after the content."""
+    s3, name = front.s3, front.name
+    for key in ("before/", "before/f", "after/f", "after/", "outside/f", "removed/", "removed/f"):
+        s3.put_object(Bucket=name, Key=key, Body=b"")
+    front.service.put(name, "outside/", b"")
+    for key in ("removed/", "before/f", "after/f", "outside/f", "removed/f"):
+        s3.delete_object(Bucket=name, Key=key)
+    assert front.stored() == proxy.keys_of(s3, name) == ["after/", "before/", "outside/"]
+
+
+def test_an_emptied_folder_of_a_file_system_survives_a_sync(front: Front) -> None:
+    """`rm dir/*` followed by a write into `dir` would fail, and so would a write after one that was given up."""
+    fs, top = front.fs, f"/{front.name}"
+    fs.write_bytes(f"{top}/emptied/f", b"x", write_type="CACHE_THROUGH", recursive=True)
+    fs.delete(f"{top}/emptied/f")
+    fs.create_directory(f"{top}/failed")
+    fs.create_file(f"{top}/failed/f", write_type="CACHE_THROUGH").cancel()
+    wait_until(lambda: "failed/" in front.stored())
+    assert [each.name for each in fs.list_status(top, sync_interval_ms=0)] == ["emptied", "failed"]
+
+
+def test_a_folder_whose_files_are_not_stored_yet_stays_and_can_be_renamed(front: Front) -> None:
+    """The bucket has no trace of such a folder, so a sync or a rename could take it for deleted."""
+    fs, top = front.fs, f"/{front.name}"
+    fs.write_bytes(f"{top}/waiting/deep/f", b"x", recursive=True, persistence_wait_ms=3_600_000)
+    with fs.create_file(f"{top}/open/deep/f", write_type="CACHE_THROUGH", recursive=True) as writer:
+        writer.write(b"x")
+        assert len(fs.list_status(top, recursive=True, sync_interval_ms=0)) == 6
+    unfinished = fs.create_file(f"{top}/old/f", write_type="CACHE_THROUGH", recursive=True)
+    fs.rename(f"{top}/old", f"{top}/new")
+    unfinished.cancel()
+    assert front.stored() == ["open/deep/f"]
+
+
+# --- asynchronous writes -------------------------------------------------------------------------------------------
+
+LATER: dict[str, Any] = {"recursive": True, "persistence_wait_ms": 3_600_000}
+
+
+def test_a_new_file_costs_one_put(front: Front) -> None:
+    """With a temporary object and a copy, each chunk of an array cost 15 requests."""
+    fs, top = front.fs, f"/{front.name}"
+    keys = [f"array/c/{number // 3}/{number % 3}" for number in range(9)]
+    for number, key in enumerate(keys):
+        fs.write_bytes(f"{top}/{key}", b"x" * number, recursive=True, overwrite=bool(number % 2))
+    fs.write_bytes(f"{top}/array/cached", b"x", write_type="MUST_CACHE")
+    fs.persist(f"{top}/array/cached", wait_s=30)
+    for key in keys:
+        front.wait_for(key)
+    requests = front.requests()
+    assert sorted(each for each in requests if each.startswith("PUT")) == [f"PUT {key}" for key in front.stored()]
+    assert front.stored() == [*keys, "array/cached"]
+    assert len(requests) <= len(keys) + 1 + 3, "the names are looked up once, or twice on a slow machine"
+    file_id = fs.get_status(f"{top}/{keys[1]}").file_id
+    assert fs.get_status(f"{top}/{keys[1]}", sync_interval_ms=0).file_id == file_id, "its fingerprint is right"
+
+
+@pytest.mark.parametrize("is_replacing", [False, True])
+def test_both_versions_survive_a_conflict(front: Front, is_replacing: bool) -> None:
+    """A commit of a table that another writer has made in the meantime must stay, and the loser must learn of it."""
+    fs, path = front.fs, f"/{front.name}/table/log"
+    if is_replacing:
+        fs.write_bytes(path, b"old", recursive=True, write_type="CACHE_THROUGH")
+    fs.write_bytes(path, b"mine", overwrite=is_replacing, **LATER)
+    front.service.put(front.name, "table/log", b"them")
+    file_id = fs.list_status(f"/{front.name}/table", sync_interval_ms=0)[0].file_id
+    kept = f".alluxio_conflicts/root/{file_id}-table__log.conflict"
+    with pytest.raises(AlreadyExists, match=kept):
+        fs.persist(path, wait_s=30)
+    front.wait_for(kept)
+    assert {key: front.content(key) for key in front.stored()} == {kept: b"mine", "table/log": b"them"}
+    assert fs.read_bytes(path) == b"them"
+    if is_replacing:
+        assert f"/{front.name}/{kept}" in " ".join(front.servers.alluxio("info", "doctor").stdout.split())
+    fs.delete(f"/{front.name}/{kept}")
+    assert front.stored() == ["table/log"]
+
+
+def test_an_older_version_is_replaced_or_may_be_gone(front: Front) -> None:
+    """Neither is a conflict: no content of another program is at stake."""
+    fs, top = front.fs, f"/{front.name}"
+    for key in ("replaced", "deleted"):
+        fs.write_bytes(f"{top}/{key}", b"old", write_type="CACHE_THROUGH")
+        fs.write_bytes(f"{top}/{key}", b"new", overwrite=True, **LATER)
+    front.service.client.delete_object(Bucket=front.name, Key="deleted")
+    for key in ("replaced", "deleted"):
+        fs.persist(f"{top}/{key}", wait_s=30)
+    assert {key: front.content(key) for key in front.stored()} == {"deleted": b"new", "replaced": b"new"}
+
+
+def test_the_files_own_bytes_are_no_conflict(front: Front) -> None:
+    """An attempt whose reply was lost leaves them, and with encryption their hash says nothing."""
+    fs, path = front.fs, f"/{front.name}/f"
+    fs.write_bytes(path, b"mine", **LATER)
+    front.service.put(front.name, "f", b"mine")
+    front.recorder.change(
+        lambda request: request.method in ("HEAD", "GET") and request.path == path,
+        lambda request, answer: replace(answer, headers={**answer.headers, "ETag": '"encrypted"'}),
+    )
+    fs.persist(path, wait_s=30)
+    assert front.stored() == ["f"]
+
+
+def test_files_can_be_changed_while_their_put_hangs(front: Front) -> None:
+    """Writers must not wait for a silent bucket, and its late objects must not bring back what they have changed."""
+    fs, top, is_back = front.fs, f"/{front.name}", threading.Event()
+
+    def hang(request: Request) -> Answer:
+        is_back.wait(60)
+        return front.recorder.forwarded(request)
+
+    fs.write_bytes(f"{top}/first", b"x")  # after this, the worker knows that the service heeds conditions
+    front.wait_for("first")
+    front.requests()
+    for key in ("deleted", "renamed", "replaced"):
+        fs.write_bytes(f"{top}/{key}", key.encode(), **LATER)
+    front.recorder.serve(lambda request: request.path.startswith(top) and not is_back.is_set(), hang)
+    try:
+        for key in ("deleted", "renamed", "replaced"):
+            fs.persist(f"{top}/{key}")
+        wait_until(lambda: len(front.recorder.seen(lambda request: request.method == "PUT")) >= 3)
+        fs.delete(f"{top}/deleted")
+        fs.rename(f"{top}/renamed", f"{top}/moved")
+        fs.write_bytes(f"{top}/replaced", b"new", overwrite=True)
+    finally:
+        is_back.set()
+    for key in ("moved", "replaced"):
+        front.wait_for(key)
+    wait_until(lambda: front.stored() == ["first", "moved", "replaced"])
+    assert (front.content("moved"), front.content("replaced")) == (b"renamed", b"new")
+    assert [each.name for each in fs.list_status(top, sync_interval_ms=0)] == ["first", "moved", "replaced"]
