@@ -11,8 +11,9 @@ from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.state import features
 from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLISHING
-from pyalluxio.ufs.reserved_paths import overflow_path
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflow_path
 from tests.sim.cluster.process import Process
+from tests.sim.cluster.workload import key_of
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster
@@ -99,8 +100,14 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
         if inode.persistence_state == LOST
         for block_id in inode.block_ids
     }
+    kept = {key_of(path) for path in cluster.data_checker.inodes if f"/{CONFLICTS_FOLDER}/" in path}
     for key in bucket.objects:
-        if not cluster.is_file(key) and not key.endswith("/") and key.rpartition("/")[2] not in lost_blocks:
+        if (
+            key not in kept
+            and not cluster.is_file(key)
+            and not key.endswith("/")
+            and key.rpartition("/")[2] not in lost_blocks
+        ):
             if _is_orphaned_block(cluster, key):
                 cluster.known_faults.add(ORPHANED_BLOCK)
             else:
