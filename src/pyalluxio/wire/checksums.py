@@ -141,12 +141,26 @@ class Checksums:
             stop = self.length_bytes
         if stop < end or not length:
             return b""
+        if length > SPAN_BYTES and stop - begin > length:
+            return self._pread_unaligned(descriptor, offset, end)
         data = os.pread(descriptor, stop - begin, begin)
         if len(data) < stop - begin:
             return b""
         if not self.matches(begin, data):
             raise Mismatch(begin, stop)
         return data[offset - begin : end - begin]
+
+    def _pread_unaligned(self, descriptor: int, offset: int, end: int) -> bytes:
+        """Read the pieces at both ends once more, which is faster than cutting a large range out of whole pieces."""
+        first, last = offset + -offset % PIECE_BYTES, end - end % PIECE_BYTES
+        head, tail = self.pread(descriptor, first - offset, offset), self.pread(descriptor, end - last, last)
+        data = os.pread(descriptor, end - offset, offset)
+        if len(data) < end - offset or len(head) < first - offset or len(tail) < end - last:
+            return b""
+        has_ends = data.startswith(head) and data.endswith(tail)
+        if not (has_ends and self.matches(first, memoryview(data)[first - offset : last - offset])):
+            raise Mismatch(*self.pieces_around(offset, end))
+        return data
 
     def pread_into(self, descriptor: int, view: memoryview, offset: int, flags: int = 0) -> int:
         """Fill `view` with verified bytes of a block's file, and return their number; fewer if the file ends early.

@@ -79,6 +79,12 @@ class FileReader(io.RawIOBase):
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
         return self._core.seek(offset, whence)
 
+    def read(self, size: int | None = -1, /) -> bytes:
+        """Return `size` bytes, fewer at the end of the file only; the rest of the file if `size` is negative."""
+        # The base class fills a new buffer and copies it, which takes longer than reading a block's file on this host.
+        data = self._core.next_bytes_now(size) if isinstance(size, int) and size > 0 else None
+        return data or super().read(-1 if size is None else size) or b""
+
     def readinto(self, buffer: Any) -> int:
         """Fill `buffer`; fewer bytes come at the end of the file only."""
         view = writable_view(buffer)

@@ -106,8 +106,7 @@ class AsyncFileReader:
         async def read() -> bytes:
             rest = max(0, self._sources.status.length - self._position)
             size = rest if count < 0 else min(count, rest)
-            if size <= INLINE_BYTES_MAX and (data := self.bytes_now(self._position, size)) is not None:
-                self._position += size
+            if size <= INLINE_BYTES_MAX and (data := self.next_bytes_now(size)) is not None:
                 return data
             if (current := self._current_here()) is not None and (piece := current.read_now(size)) is not None:
                 self._position += size
@@ -182,6 +181,12 @@ class AsyncFileReader:
         count = self.pread_now(self._position, view)
         self._position += count or 0
         return count
+
+    def next_bytes_now(self, count: int) -> bytes | None:
+        """Return `count` bytes from the position and advance it, under the conditions of `pread_now`."""
+        data = self.bytes_now(self._position, count)
+        self._position += 0 if data is None else count
+        return data
 
     def pread_now(self, offset: int, view: memoryview) -> int | None:
         """Fill `view` if it lies in one block whose file is open on this host, else return None; makes no call."""
