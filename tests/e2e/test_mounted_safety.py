@@ -20,6 +20,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.fuse import links
 from pyalluxio.fuse.content import FILE_BYTES_MAX
 from pyalluxio.fuse.mount_table import PID_ATTRIBUTE
 from tests.e2e import cluster as clusters
@@ -424,12 +425,14 @@ def waiting_in(call: str, folder: Path, cluster: Cluster) -> Iterator[subprocess
 
 
 def contents(fs: FileSystem, folder: str) -> dict[str, bytes | None]:
-    """Return the content of each file in a folder; None for one that is incomplete, or has just been deleted."""
+    """Return the content or link target of each file in a folder; None if it is incomplete, or was just deleted."""
     found: dict[str, bytes | None] = {}
     for status in fs.list_status(folder):
         found[status.name] = None
         with contextlib.suppress(FileNotFoundError):
-            found[status.name] = fs.read_bytes(status.path) if status.is_completed else None
+            if status.is_completed:
+                content = fs.read_bytes(status.path)
+                found[status.name] = links.target_in(content) or content
     return found
 
 
