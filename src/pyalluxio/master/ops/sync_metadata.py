@@ -119,6 +119,8 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
         return
     if object_attributes.are_outdated_by(inode, found.last_modified_ms):
         object_attributes.record(context, inode, {AS_OF: object_attributes.OUTDATED})
+        if found.fingerprint == inode.ufs_fingerprint:
+            return
     acl = inode.acl
     mode = acl.mode if found.mode is None else shared_mode(found.mode, context.mounts.mount_of(path))
     owner, group = found.owner or acl.owner, found.group or acl.group
