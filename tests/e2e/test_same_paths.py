@@ -109,14 +109,15 @@ def test_attributes_go_into_the_bucket(fs: FileSystem, endpoint: Proxy, s3: S3Se
     client = endpoint.s3()
     client.put_object(Bucket=bucket, Key="small", Body=b"x", **TAGGED)
     client.put_object(Bucket=bucket, Key="large", Body=PART, **TAGGED)
-    upload(client, bucket, "parts", **TAGGED)
+    for key in ("parts", "parts again", "parts again"):  # the worker begins to store only new keys
+        upload(client, bucket, key, **TAGGED)
     client.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/small")
     client.put_object(Bucket=bucket, Key="replaced", Body=b"x", ContentType="a/b", Tagging="team=a%20b")
     client.copy_object(
         Bucket=bucket, Key="replaced", CopySource=f"{bucket}/replaced", MetadataDirective="REPLACE", **DESCRIBED
     )
     fs.rename(f"/{bucket}/large", f"/{bucket}/renamed")
-    for key in ("small", "renamed", "parts", "copy", "replaced"):
+    for key in ("small", "renamed", "parts", "parts again", "copy", "replaced"):
         assert attributes_of(s3.client, bucket, key) == EXPECTED, key
     tag(client, bucket, "small", other="tag")
     client.delete_object_tagging(Bucket=bucket, Key="copy")
@@ -149,7 +150,8 @@ def test_objects_of_other_programs_show_their_attributes(
     assert attributes_of(client, bucket, "c") == {**DESCRIBED, "Tags": {"other": "tag"}}
 
     s3.client.put_object(Bucket=bucket, Key="a", Body=b"x", ContentType="text/plain")
-    fs.list_status(f"/{bucket}", sync_interval_ms=0)
+    fs.set_attribute(f"/{bucket}/a", mode=0o640)
+    assert fs.list_status(f"/{bucket}", sync_interval_ms=0)[0].mode == 0o640
     head = client.head_object(Bucket=bucket, Key="a")
     assert (head["ContentType"], head["Metadata"]) == ("text/plain", {})
 

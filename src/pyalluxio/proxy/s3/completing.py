@@ -141,7 +141,7 @@ async def _make(
     async def fill(writer: AsyncFileWriter) -> None:
         await writing.fill_with(writer, content, xattr)
 
-    await writing.write_object(request, fill, length, is_repeatable=True)
+    await writing.write_object(request, fill, length, xattr, is_repeatable=True)
 
 
 class _JoinedParts(Source):
@@ -182,6 +182,7 @@ async def _link(
         request,
         fill,
         length,
+        xattr,
         is_repeatable=True,
         write_type="CACHE_THROUGH" if request.settings.writes_through else request.settings.write_type,
         # A reader of the under storage takes a block at a time, so a small object must not get tiny ones.

@@ -91,7 +91,7 @@ async def write_object(
     request: Request,
     fill: Fill,
     length: int | None,
-    xattr: Mapping[str, bytes] | None = None,
+    xattr: Mapping[str, bytes],
     *,
     is_repeatable: bool,
     **options: Any,
