@@ -34,6 +34,9 @@ NEVER_S = -math.inf
 END = LAST * 2  # follows every position
 _COSTED_MAX = 64  # spans that are added up for the cost of a listing
 
+# Whether the listings are recursive that can contain a path.
+_OF_PARENT, _OF_HIGHER = (False, True), (True,)
+
 _upto = attrgetter("upto")
 
 
@@ -54,15 +57,17 @@ class Span(Struct, frozen=True, gc=False):
 class _Marks:
     """For each path, the time of the last event at it, at one of its children, and anywhere below it.
 
+    newest_s   the latest time of all
     dropped_s  the latest time among the marks that were dropped for lack of room
     """
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
         self._times_s: OrderedDict[str, list[float]] = OrderedDict()  # indexed by `Descendants`
-        self.dropped_s = NEVER_S
+        self.newest_s = self.dropped_s = NEVER_S
 
     def add(self, path: str, at_s: float) -> None:
+        self.newest_s = max(self.newest_s, at_s)
         for height, at in enumerate(_upwards(path, paths.ROOT)):
             times_s = self._times_s.setdefault(at, [NEVER_S] * len(Descendants))
             depth = min(height, Descendants.ALL)
@@ -109,7 +114,7 @@ class SyncTimes:
 
     def stamp(self, now_s: float) -> float:
         """Return the time for an event: later than all earlier ones, even if the clock has not moved."""
-        self._stamp_s = max(now_s, math.nextafter(self._stamp_s, math.inf))
+        self._stamp_s = now_s if now_s > self._stamp_s else math.nextafter(self._stamp_s, math.inf)
         return self._stamp_s
 
     # --- adding evidence -------------------------------------------------------------------------------------------
@@ -170,21 +175,24 @@ class SyncTimes:
 
     def since_s(self, path: str, descendants: Descendants, oldest_s: float) -> float:
         """Return the time after which evidence must date: `oldest_s`, or when the evidence was last invalidated."""
-        invalid, stale = self._invalid, self._stale
-        return max(
-            oldest_s,
-            invalid.latest_s(path, descendants),
-            invalid.dropped_s,
-            stale.latest_s(path, descendants),
-            stale.dropped_s,
-        )
+        for marks in (self._invalid, self._stale):
+            if marks.newest_s > oldest_s:
+                oldest_s = max(oldest_s, marks.latest_s(path, descendants), marks.dropped_s)
+        return oldest_s
 
     def confirmed_s(self, path: str, top: str) -> float:
         """Return when the storage was last asked about a path, by a check or a listing; NEVER_S if it was not."""
         confirmed_s = self._checked_s.get(path, NEVER_S)
-        for spans, at in self._listings_above(path, top):
-            # The name may be that of a file or of a directory, which have different positions.
-            confirmed_s = max(confirmed_s, min(_asked_s(spans, at), _asked_s(spans, at + "/")))
+        end, top_length = len(path), len(top)
+        kinds: tuple[bool, ...] = _OF_PARENT
+        while end > top_length:
+            end = path.rfind("/", 0, end)
+            directory = path[:end] or paths.ROOT
+            for recursive in kinds:
+                spans = self._spans.get((directory, recursive))
+                if spans and (asked_s := _asked_s(spans, path[end + 1 :])) > confirmed_s:
+                    confirmed_s = asked_s
+            kinds = _OF_HIGHER
         return confirmed_s
 
     def confirmed_upto(self, directory: str, top: str, after: str, since_s: float, *, recursive: bool) -> str:
@@ -206,18 +214,6 @@ class SyncTimes:
         rest = spans[first : first + _COSTED_MAX]
         return 1 + sum(span.page_count for span in rest), sum(span.waited_s for span in rest)
 
-    def _listings_above(self, path: str, top: str) -> Iterator[tuple[list[Span], str]]:
-        """Yield the listings that can contain a path, each with the path relative to its directory."""
-        end, is_parent = len(path), True
-        while end > len(top):
-            end = path.rfind("/", 0, end)
-            directory = path[:end] or paths.ROOT
-            if is_parent and (spans := self._spans.get((directory, False))):
-                yield spans, path[end + 1 :]
-            if spans := self._spans.get((directory, True)):
-                yield spans, path[end + 1 :]
-            is_parent = False
-
     def _listings_of(self, directory: str, top: str, *, recursive: bool) -> Iterator[tuple[list[Span], str]]:
         """Yield the listings that can contain the content of a directory, each with the position of that directory."""
         if not recursive and (spans := self._spans.get((directory, False))):
@@ -235,9 +231,18 @@ def _upwards(path: str, top: str) -> Iterator[str]:
         yield path
 
 
-def _asked_s(spans: list[Span], position: str) -> float:
-    index = bisect_left(spans, position, key=_upto)
-    return spans[index].asked_s if index < len(spans) and spans[index].after < position else NEVER_S
+def _asked_s(spans: list[Span], name: str) -> float:
+    """Return the time of the spans with a relative path, whose position differs for a file and for a directory."""
+    asked_s = math.inf
+    for position in (name, name + "/"):
+        index = bisect_left(spans, position, key=_upto)
+        if index == len(spans) or (span := spans[index]).after >= position:
+            return NEVER_S
+        if span.asked_s < asked_s:
+            asked_s = span.asked_s
+        if not span.upto.startswith(name):
+            break  # it reaches beyond both
+    return asked_s
 
 
 def _reached(spans: list[Span], prefix: str, after: str, since_s: float) -> str:
