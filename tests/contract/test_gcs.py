@@ -29,6 +29,9 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsFileDoesNotExist
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, Ufs
 from pyalluxio.ufs.gcs.gcs import GcsObjects
+from pyalluxio.ufs.gcs.requests import GcsRequests
+from pyalluxio.ufs.interface import UnsortedListing
+from pyalluxio.ufs.objects.object_errors import NotOffered
 
 NO_GENERATION = "x-goog-if-generation-match"
 
@@ -124,6 +127,37 @@ async def test_folders_of_alluxio(s3: S3Server, options: dict[str, str]) -> None
     assert await store.delete_directory(f"{root}/b") is True
     assert await store.delete_directory(f"{root}/c", recursive=True) is True
     assert s3.keys(bucket) == []
+
+
+async def test_a_tree_is_one_listing_from_any_key(
+    s3: S3Server, options: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A request for each folder, from its start, would make revalidations and pages after `start-after` expensive."""
+    bucket = s3.new_bucket()
+    s3.put_many(bucket, (f"{number}/f" for number in range(5)))
+    store = ufs.open(f"gs://{bucket}", options)
+    asked: list[dict[str, str]] = []
+    signed = GcsRequests._signed
+
+    def sign(self: GcsRequests, method: str, key: str, query: dict[str, str]) -> str:
+        asked.append(query)
+        return signed(self, method, key, query)
+
+    async def positions() -> list[str]:
+        return [at async for page in store.tree(f"gs://{bucket}", after="2/f") for at, _ in page.entries]
+
+    monkeypatch.setattr(GcsRequests, "_signed", sign)
+    assert await positions() == ["3/", "3/f", "4/", "4/f"]
+    assert [query["start-after"] for query in asked] == ["2/f"]
+
+    def refuse(*_: object) -> str:
+        raise NotOffered("These credentials cannot sign URLs.")
+
+    monkeypatch.setattr(GcsRequests, "_signed", refuse)
+    with pytest.raises(UnsortedListing):
+        await positions()
+    assert await positions() == ["3/", "3/f", "4/", "4/f"]
+    await store.close()
 
 
 async def test_keys_for_the_s3_interface(s3: S3Server) -> None:

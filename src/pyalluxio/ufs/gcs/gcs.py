@@ -6,13 +6,17 @@ Those are empty objects `folder/`, a key that obstore cannot name.
 from __future__ import annotations
 
 import logging
+from collections.abc import AsyncIterator
 from typing import Any
 
 from pyalluxio.conf import Configuration
+from pyalluxio.errors import UfsAccessDenied
 from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.objects.object_errors import Place
-from pyalluxio.ufs.objects.objects import Permissions
+from pyalluxio.ufs.interface import UnsortedListing
+from pyalluxio.ufs.objects.object_errors import NotOffered, Place
+from pyalluxio.ufs.objects.objects import Page, Permissions
 from pyalluxio.ufs.objects.obstore_objects import (
+    PAGE_KEYS,
     READ_TIMEOUT_S,
     UPLOADED_BYTES,
     ObstoreObjects,
@@ -62,6 +66,22 @@ class GcsObjects(ObstoreObjects):
         if self._account:
             config["application_credentials"] = self._account
         return GCSStore(bucket, config=config, client_options=client_options(read_timeout_s), retry_config=retries)
+
+    async def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
+        """Raises UnsortedListing if the credentials allow only the listings of obstore, which leave out markers."""
+        token = ""
+        while True:
+            try:
+                page, token = await self._keys.page(
+                    prefix, delimited=delimited, page_max=PAGE_KEYS, after=token, start_after=after
+                )
+            except (NotOffered, UfsAccessDenied) as error:
+                async for _ in self.pages(prefix, page_max=1):  # raises if obstore is refused, too
+                    break
+                raise UnsortedListing(str(error)) from error
+            yield page
+            if not token:
+                return
 
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)

@@ -33,10 +33,13 @@ class GcsRequests(UnusualKeys):
         self._open_store = open_store
         self._pool: Any = None
 
-    async def page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
+    async def page(
+        self, prefix: str, *, delimited: bool, page_max: int, after: str, start_after: str = ""
+    ) -> tuple[Page, str]:
+        """start_after  the key behind which the first page begins"""
         query = {"list-type": "2", "encoding-type": "url", "prefix": prefix, "max-keys": str(page_max)}
         query |= {"delimiter": "/"} if delimited else {}
-        query |= {"continuation-token": after} if after else {}
+        query |= {"continuation-token": after} if after else {"start-after": start_after} if start_after else {}
         answer = await self._ask("GET", "", query)
         return _listed(b"" if answer is None else answer.data)
 

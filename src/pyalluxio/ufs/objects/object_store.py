@@ -144,13 +144,19 @@ class ObjectUfs(Ufs):
         return children
 
     async def children(self, path: str, after: str = "") -> AsyncIterator[Entries]:
-        if self._listing(path, after, is_delimited=True) is None:
-            async for part in self._sorted_children(path, after):
-                yield part
-            return
-        async for page in self.tree(path, recursive=False, after=after):
-            if page.entries:
-                yield page.entries
+        if self.has_current_pages:
+            has_begun = False
+            try:
+                async for page in self.tree(path, recursive=False, after=after):
+                    if page.entries:
+                        has_begun = True
+                        yield page.entries
+                return
+            except UnsortedListing:
+                if has_begun:
+                    raise
+        async for part in self._sorted_children(path, after):
+            yield part
 
     async def _sorted_children(self, path: str, after: str) -> AsyncIterator[Entries]:
         """Yield the children of a directory whose listing may have any order, and may not fit into memory."""
@@ -190,17 +196,15 @@ class ObjectUfs(Ufs):
         key = key_of(path)
         tree = _TreeOfKeys(len(_below(key)), after, await self._objects.permissions())
         is_there = not key or key == self._root or bool(after)
-        async for page in listing:
-            is_there = is_there or bool(page.objects or page.prefixes)
-            if not is_there:
-                continue  # some services begin with an empty page although more follow
-            try:
-                entries = tree.entries(page)
-            except UnsortedListing as error:
-                self.has_current_pages = False
-                log.warning("%s Its folders are listed one by one from now on.", error)
-                raise
-            yield TreePage(entries)
+        try:
+            async for page in listing:
+                is_there = is_there or bool(page.objects or page.prefixes)
+                if is_there:  # some services begin with an empty page although more follow
+                    yield TreePage(tree.entries(page))
+        except UnsortedListing as error:
+            self.has_current_pages = False
+            log.warning("%s Its folders are listed one by one from now on.", error)
+            raise
         if not is_there:
             raise UfsFileDoesNotExist(f"Under storage directory {path} does not exist.")
 
