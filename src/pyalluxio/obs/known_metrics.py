@@ -170,6 +170,13 @@ METRICS = (
     Metric("Master.MetadataSyncPathsSuccess", COUNTER, MASTER, "files and folders that they compared"),
     Metric("Master.MetadataSyncPathsFail", COUNTER, MASTER, "files and folders that they could not compare"),
     Metric("Master.MetadataSyncTimeMs", COUNTER, MASTER, "their total duration, in ms"),
+    Metric("Master.RevalidationChecks", COUNTER, MASTER, "paths that were checked because of their maximum age"),
+    Metric("Master.RevalidationListings", COUNTER, MASTER, "listings, or pages of them, that calls had to wait for"),
+    Metric("Master.RevalidationAheadPages", COUNTER, MASTER, "pages of busy trees that were listed ahead of time"),
+    Metric("Master.RevalidationBusyTrees", GAUGE, MASTER, "trees that are listed ahead of time"),
+    Metric("Master.RevalidationsShared", COUNTER, MASTER, "calls that used the check or listing of another call"),
+    Metric("Master.RevalidationChanges", COUNTER, MASTER, "paths that revalidations added, replaced or deleted"),
+    Metric("Master.RevalidationFailures", COUNTER, MASTER, "revalidations that the under storage did not answer"),
     Metric(
         "Master.<Op>.UFS:<URI>.UFS_TYPE:<TYPE>",
         TIMER,

@@ -18,6 +18,7 @@ from pyalluxio.master.jobs.job import JobKind
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatch
+from pyalluxio.master.namespace.revalidation import RevalidationCounts
 from pyalluxio.master.namespace.ufs_sync import SyncCounts
 from pyalluxio.master.ops import conflicts
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
@@ -71,6 +72,7 @@ def master_gauges(master: Master) -> dict[str, float]:
     return {
         **gauges,
         "Master.AbsentCacheSize": len(master.metadata.absent),
+        "Master.RevalidationBusyTrees": master.metadata.revalidation.busy_tree_count(),
         "Master.BlockReplicaCount": copy_count,
         "Master.CachedBlockLocations": copy_count,
         "Master.FilesToBePersisted": len(master.persistence),
@@ -182,6 +184,7 @@ def job_counters(totals: Mapping[JobKind, JobTotals]) -> dict[str, float]:
 def own_counters(master: Master) -> dict[str, float]:
     """Return the `Master.` counters; `clear_counters` sets them back."""
     syncs, loads, absent = master.metadata.sync_counts, master.loads.totals, master.metadata.absent
+    revalidations = master.metadata.revalidation.counts
     return {
         **_call_counters(master.call_times),
         **job_counters(master.jobs.totals),
@@ -203,6 +206,12 @@ def own_counters(master: Master) -> dict[str, float]:
         "Master.MetadataSyncPathsSuccess": syncs.path_count,
         "Master.MetadataSyncSuccess": syncs.succeeded,
         "Master.MetadataSyncTimeMs": syncs.duration_ms,
+        "Master.RevalidationAheadPages": revalidations.ahead_pages,
+        "Master.RevalidationChanges": revalidations.changes,
+        "Master.RevalidationChecks": revalidations.checks,
+        "Master.RevalidationFailures": revalidations.failures,
+        "Master.RevalidationListings": revalidations.listings,
+        "Master.RevalidationsShared": revalidations.shared,
     }
 
 
@@ -214,6 +223,7 @@ def clear_counters(master: Master) -> None:
     master.file_system.reverted_count = 0
     master.loads.clear_totals()
     master.metadata.sync_counts = SyncCounts()
+    master.metadata.revalidation.counts = RevalidationCounts()
     master.metadata.absent.hits = master.metadata.absent.misses = 0
     for times in master.file_system.under_storages.call_times.values():
         times.clear()
