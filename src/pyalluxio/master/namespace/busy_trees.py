@@ -18,6 +18,7 @@ For example, 40 hot files in a bucket of a million cost about 30 pages once, and
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from zlib import crc32
 
 from msgspec import Struct
@@ -95,9 +96,13 @@ class _Demand(Struct, gc=False):
 
 
 class BusyTrees:
-    """The busy trees of one leadership; none is inside another of the same mount."""
+    """The busy trees of one leadership; none is inside another of the same mount.
 
-    def __init__(self) -> None:
+    may_list  whether a directory may become one
+    """
+
+    def __init__(self, may_list: Callable[[str], bool]) -> None:
+        self._may_list = may_list
         self.trees: dict[str, Tree] = {}
         self._demands: OrderedDict[str, _Demand] = OrderedDict()
         self._bars: OrderedDict[str, _Demand] = OrderedDict()  # the counts that directories need instead of FILES_MIN
@@ -129,7 +134,7 @@ class BusyTrees:
             bar = self._bars.get(directory)
             if count < (bar.count if bar is not None and now_s < bar.ends_s else FILES_MIN):
                 continue
-            if index and counts[index - 1] > count * SUBDIRECTORY_SHARE:
+            if (index and counts[index - 1] > count * SUBDIRECTORY_SHARE) or not self._may_list(directory):
                 continue
             for other in list(self.trees.values()):
                 if other.is_idle(now_s) or paths.is_below(other.path, directory):

@@ -121,6 +121,12 @@ class MaxAges:
                 ages = ages.stricter(own) if own_top == top else ages
         return ages
 
+    def is_uniform(self, directory: str) -> bool:
+        """Return whether a directory has the same ages as everything below it in its mount."""
+        ages, top = self.at(directory)
+        below = (self.at(path) for path in self._of_paths if paths.is_below(path, directory))
+        return all(own == ages or own_top != top for own, own_top in below)
+
     def _resolve(self, path: str) -> tuple[Ages, str]:
         mount = self.mounts.mount_of(path)
         above = sorted((at for at in self._of_paths if paths.has_prefix(path, at)), key=len)

@@ -119,7 +119,7 @@ class Revalidation:
 
     def reset(self) -> None:
         """Forget everything."""
-        self.busy = BusyTrees()
+        self.busy = BusyTrees(self._is_uniform)
         self._rules: MaxAges | None = None
         self._flights: dict[Hashable, _Flight] = {}
         self._sweeps: dict[str, asyncio.Event] = {}  # by tree; set and replaced after each page
@@ -130,6 +130,7 @@ class Revalidation:
     def properties_changed(self) -> None:
         """Read the properties of paths again."""
         self._rules = None
+        self.busy.trees.clear()
         self._times.version += 1  # cached replies may be too old now
 
     def _rules_of(self, context: ReadContext) -> MaxAges:
@@ -141,6 +142,10 @@ class Revalidation:
                     self._times.forget(path, self._master.clock.monotonic_s())
             self._rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), self._is_bucket)
         return self._rules
+
+    def _is_uniform(self, directory: str) -> bool:
+        """A listing in the background must not compare a part of the tree that is immutable, or has an interval."""
+        return self._rules is not None and self._rules.is_uniform(directory)
 
     def _is_bucket(self, mount: MountInfo) -> bool:
         try:
@@ -337,7 +342,7 @@ class Revalidation:
     def _by_age(self, path: str, wanted: Wanted) -> Wanted:
         """Return the options for a request that may be shared, and so must not change those of one caller."""
         with self._master.view() as context:
-            by_age = not self.ages_at(context, path, wanted)[0].is_interval
+            by_age = not self.ages_at(context, path, wanted, Descendants.ALL)[0].is_interval
             keeps = by_age and self._is_bucket(context.mounts.mount_of(path))
         return replace(wanted, unanswered=[], is_revalidation=by_age, keeps_permissions=keeps)
 
