@@ -8,7 +8,7 @@ from pathlib import Path
 import fsspec
 import pytest
 
-from tests.e2e import mounted
+from tests.e2e import mounted, proxy
 from tests.e2e.cluster import Cluster, running
 from tests.peer.shells import OfficialShells
 from tests.s3_server import S3Server
@@ -59,6 +59,18 @@ def test_the_kernel_keeps_no_status_under_a_short_age(
             assert [path.read_bytes() for path in folder.iterdir()] == [version]
         s3.client.delete_object(Bucket=bucket, Key="live/mount/f")
         assert not (folder / "f").exists()
+
+
+def test_the_endpoint_deletes_an_object_that_has_just_appeared(
+    cluster: Cluster, s3: S3Server, bucket: str, tmp_path: Path
+) -> None:
+    """It would answer 204 from a listing that is a moment old, and leave the object."""
+    s3.put(bucket, "deleted/old", b"")
+    with proxy.running(tmp_path, cluster.client) as served:
+        assert proxy.keys_of(served.s3(), "b", Prefix="deleted/") == ["deleted/old"]
+        s3.put(bucket, "deleted/new", b"")
+        served.s3().delete_object(Bucket="b", Key="deleted/new")
+    assert "deleted/new" not in s3.keys(bucket)
 
 
 @pytest.mark.java

@@ -314,6 +314,18 @@ async def test_deletes_renames_and_creations_go_by_young_answers() -> None:
         assert await master.names("/there") == ["/there/new", "/there/newest", "/there/old"]
 
 
+async def test_a_deletion_does_not_miss_an_object_that_has_just_appeared() -> None:
+    """The caller would take "does not exist" for success, and the object would stay."""
+    bucket = MemoryBucket(["d/old", "tree/old"])
+    async with bucket.disk().master() as master:
+        await master.names("/", recursive=True)
+        bucket.store("d/new")
+        bucket.store("tree/new")
+        await master.delete("/d/new")
+        await master.delete("/tree", recursive=True)
+    assert sorted(bucket.objects) == ["d/old"]
+
+
 async def test_a_path_that_is_dropped_or_mounted_is_not_taken_for_absent() -> None:
     bucket, other = MemoryBucket(["d/f", "d/g"]), MemoryBucket(["h"])
     async with bucket.disk().master() as master:
@@ -470,6 +482,19 @@ async def test_an_epoch_after_a_fail_over_waits_for_one_listing() -> None:
         assert await length(master, f"/{files[-1]}") == new
         await until(lambda: not master.master.metadata.in_background)
     assert methods(bucket) == {"HEAD": 15, "LIST": 4}
+
+
+async def test_a_busy_tree_leaves_out_a_folder_with_an_interval() -> None:
+    files = [f"data/{number % 10}/{number}" for number in range(400)]
+    bucket = MemoryBucket([*files, "data/frozen/f"])
+    async with bucket.disk().master() as master:
+        await set_for_path(master, "/data/frozen", {SYNC_INTERVAL: "-1"})
+        await master.names("/data", recursive=True)
+        old = await length(master, "/data/frozen/f")
+        bucket.store("data/frozen/f")
+        await use(master, [f"/{key}" for key in files] * 6, 180)
+        assert master.master.metadata.revalidation.counts.ahead_pages
+        assert await length(master, "/data/frozen/f") == old
 
 
 async def test_a_few_hot_files_do_not_list_a_huge_bucket() -> None:

@@ -342,9 +342,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if wanted.alluxio_only:
             self._metadata.dropping(wanted.path)
         elif file_id is None:
-            loading = requests.metadata_wanted(request.options.commonOptions)
-            descendants = Descendants.ALL if wanted.recursive else Descendants.ONE
-            await self._metadata.access_existing(wanted.path, loading, descendants)
+            await self._sync_deleted(request, wanted)
             await self._keep_stored_version(call.user, wanted)
         left = None if file_id is None else self._targets.left_by(file_id, wanted.path)
         if wanted.is_key:
@@ -359,6 +357,20 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if left is not None:  # the loser of a race reads the winner's file next
             await self._targets.compare(left)
         return messages.DeletePResponse()
+
+    async def _sync_deleted(self, request: Any, deletion: DeleteRequest) -> None:
+        """Compare a path that is to be deleted.
+
+        Under a maximum age, no earlier answer counts for a missing name or a whole tree: callers take "does not exist"
+        for success, and a new object would fail the deletion of its tree.
+        """
+        wanted = requests.metadata_wanted(request.options.commonOptions)
+        with self._master.view() as context:
+            if deletion.recursive or not get_status.exists(context, deletion.path):
+                wanted = replace(wanted, loading=Loading.ALWAYS)
+        descendants = Descendants.ALL if deletion.recursive else Descendants.ONE
+        # The deletion of a folder's key does not depend on the folder's content.
+        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=not deletion.is_key)
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:
         """Revert a LOST file instead of deleting it: the user sees a broken file, not the good version behind it.

@@ -74,7 +74,8 @@ def _below(request: Request, key: str) -> str:
 
 async def _delete(request: Request, address: Address, only_etag: str | None) -> str | None:
     """Delete a key; return its path if that is gone now, None if nothing was there to remove."""
-    found = await request.status(address.path)
+    # An earlier "does not exist" would acknowledge the deletion of a new object, and leave it in the bucket.
+    found = await request.status(address.path, load_metadata_type="ALWAYS")
     if found is None or found.is_directory != address.is_folder:
         return None
     etag = attributes.etag_of(found)

@@ -61,10 +61,10 @@ class Request:
 
     # --- finding ----------------------------------------------------------------------------------------------------
 
-    async def status(self, path: str | None) -> FileInfo | None:
+    async def status(self, path: str | None, *, load_metadata_type: str | None = None) -> FileInfo | None:
         """Return the status of a path, if it exists."""
         try:
-            return None if path is None else await self.fs.get_status(path)
+            return None if path is None else await self.fs.get_status(path, load_metadata_type=load_metadata_type)
         except (NotFound, NotDirectory):
             return None
 
