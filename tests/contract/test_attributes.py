@@ -46,7 +46,9 @@ async def attributes_at(store: Ufs, path: str) -> Attributes:
     return of_xattr(status.xattr)
 
 
-@pytest.mark.parametrize(("length", "condition"), [(1, None), (1, ABSENT), (PART_BYTES + 1, None)])
+@pytest.mark.parametrize(
+    ("length", "condition"), [(1, None), (1, ABSENT), pytest.param(PART_BYTES + 1, None, marks=pytest.mark.full)]
+)
 async def test_attributes_stay_with_an_object(
     bucket: tuple[Ufs, str], length: int, condition: Condition | None
 ) -> None:

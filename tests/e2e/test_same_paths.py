@@ -21,6 +21,7 @@ from tests.e2e.cluster import Cluster
 from tests.e2e.proxy import Proxy
 from tests.odd_service import OddService, odd_service
 from tests.s3_server import KEY_ID, SECRET, S3Server
+from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
@@ -122,6 +123,20 @@ def test_attributes_go_into_the_bucket(fs: FileSystem, endpoint: Proxy, s3: S3Se
     tag(client, bucket, "small", other="tag")
     client.delete_object_tagging(Bucket=bucket, Key="copy")
     assert [attributes_of(s3.client, bucket, key)["Tags"] for key in ("small", "copy")] == [{"other": "tag"}, {}]
+
+
+def test_attributes_are_persisted_later(fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str) -> None:
+    """A worker may have begun to store a file with its earlier tags."""
+    client = endpoint.s3()
+    client.put_object(Bucket=bucket, Key="model", Body=b"x", **TAGGED)
+    xattr = {name: value for name, value in fs.get_status(f"/{bucket}/model").xattr.items() if name != "s3_etag"}
+    for key, wait_ms in (("later", 0), ("tagged", 500)):
+        fs.write_bytes(f"/{bucket}/{key}", b"x", write_type="ASYNC_THROUGH", xattr=xattr, persistence_wait_ms=wait_ms)
+    tag(client, bucket, "tagged", other="tag")
+    wait_until(lambda: {"later", "tagged"} <= set(s3.keys(bucket)))
+    assert attributes_of(s3.client, bucket, "later") == EXPECTED
+    wait_until(lambda: attributes_of(s3.client, bucket, "tagged") == {**DESCRIBED, "Tags": {"other": "tag"}})
+    wait_until(lambda: fs.get_status(f"/{bucket}/tagged").xattr["s3_as_of"] != b"tags changed")
 
 
 def test_objects_of_other_programs_show_their_attributes(
