@@ -52,7 +52,7 @@ CHECKS = (
 UNREPORTED_OBJECT = "an object is loaded without its metadata if its worker could not report that it is stored"
 # Another stated limit: the object has replaced the older one, or other programs may have seen it, so it has to stay.
 UNFINISHED_AT_TARGET = "an object is loaded from its final key if its hidden file could not be completed"
-# A fault that `test_cluster.py` shows by a script. The leader takes a lost reply for a failure, and unlocks the path.
+# A third one: the object of a file that has gone is only recognized by a predicted hash in the leader's memory.
 UNCONFIRMED_OBJECT = "a file that is deleted, renamed or replaced returns, if the bucket failed while it was published"
 CACHE_ONLY = ("MUST_CACHE", "TRY_CACHE")
 

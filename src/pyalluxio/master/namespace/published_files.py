@@ -42,6 +42,8 @@ class PublishedFiles:
         self._free_s: OrderedDict[int, float] = OrderedDict()  # when the storage was known to lack its path
         self._reported: OrderedDict[int, Content] = OrderedDict()  # without those that are only announced
         self._refused: OrderedDict[int, bool] = OrderedDict()
+        # By path and file id, the objects that attempts to persist may have stored; `direct_publications` bounds them.
+        self.doubted: dict[str, dict[int, Content]] = {}
 
     def overwrite(self, file_id: int, *, has_length: bool = False) -> None:
         """Let a new file replace any object at its path."""
@@ -84,7 +86,11 @@ class PublishedFiles:
         """Return the content that a file may replace at its path, because this cluster wrote it."""
         recorded = self._recorded(file_id)
         found = (self._contents.get(file_id), self._remains.get(path), Content(*recorded) if recorded else None)
-        return tuple(content for content in found if content is not None)
+        return (*(content for content in found if content is not None), *self.doubted_at(path))
+
+    def doubted_at(self, path: str) -> tuple[Content, ...]:
+        """Return the objects that may be at a path although no file records them; they must not be loaded."""
+        return tuple(content for content in self.doubted.get(path, {}).values() if content.content_hash)
 
     def add(self, file_id: int, content: Content) -> None:
         _put(self._contents, file_id, content)

@@ -259,10 +259,14 @@ class TreeSync:
     async def _apply(
         self, area: Area, differences: Sequence[Difference], wanted: Wanted, touched: TouchedPaths
     ) -> Applied:
-        options = self._options_of(wanted)
+        options, doubted = self._options_of(wanted), self._master.published.doubted
+
+        def is_touched(path: str) -> bool:
+            return touched.covers(path) or path in doubted
+
         try:
             applied = await self._master.write_in_parts(
-                lambda context: sync_tree.apply(context, area, differences, options, touched.covers)
+                lambda context: sync_tree.apply(context, area, differences, options, is_touched)
             )
         except DiskFull:
             if any(difference.found is not None for difference in differences):

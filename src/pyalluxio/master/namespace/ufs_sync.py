@@ -27,6 +27,7 @@ from pyalluxio.master.namespace.known_names import KnownNames
 from pyalluxio.master.namespace.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.published_files import Content
 from pyalluxio.master.namespace.revalidation import Revalidation
 from pyalluxio.master.namespace.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.storage_health import StorageHealth
@@ -232,7 +233,8 @@ class Metadata:
         deepest = None
         for component in below:
             status = await self._status(component)
-            if status is None:
+            own = self._master.published.doubted_at(component.path)  # of a file that was deleted or renamed since
+            if status is None or Content(status.length_bytes, status.content_hash or "") in own:
                 self.absent.add(component.path, component.mount_id)
                 break
             statuses[component.path] = status

@@ -18,7 +18,8 @@ Whenever the result is not a report under the lock, the leader looks at the key 
 The lock is given up when the worker or the bucket is silent, since clients must be able to replace, rename and delete
 their files while the bucket is away. The request may still take effect afterwards. Its condition protects every other
 object then, but it may leave one for a file that has gone. So the leader keeps such an attempt as a doubt, and looks at
-the key a few more times. An object of a file that has gone is deleted, or becomes the older version of the next file.
+the key a few more times. An object of a file that has gone is deleted, or becomes the older version of the next file;
+until then no sync loads it.
 """
 
 from __future__ import annotations
@@ -112,6 +113,7 @@ class _Lease:
 class _Doubt(Struct):
     """An attempt whose request may have stored `content`, or may still do so."""
 
+    path: str
     content: Content
     due_s: float
     look_count: int = 0
@@ -261,7 +263,7 @@ class DirectPublications:
         is_new = await self._master.write(
             None, lambda context: persist_done.run(context, place.file_id, results), (path,), lock
         )
-        self._doubts.pop(place, None)
+        self._forget(place)
         if is_new:
             self._outcomes.stored(place.file_id, path)
 
@@ -272,7 +274,7 @@ class DirectPublications:
             inode = _inode_at(context, path)
         if inode is None or inode.id != place.file_id or inode.persistence_state != TO_BE_PERSISTED:
             if report.is_taken:
-                self._doubts.pop(place, None)  # whatever is there was there before
+                self._forget(place)  # whatever is there was there before
             elif found is not None and self._is_doubted(place, found):
                 await self._remove(place, path, inode, found, lock, fence)
             return None
@@ -312,7 +314,7 @@ class DirectPublications:
             await fence.confirm()
             await self._bucket_of(place).delete_object(place.ufs_path)
             log.info("Deleted %s, which was persisted for a file that is no longer there.", place.ufs_path)
-        self._doubts.pop(place, None)
+        self._forget(place)
 
     async def _meet(self, place: Place, path: str, rival: FoundStatus | None) -> None:
         """Decide whether an unknown object is the file's own after all. This may take long, so it takes no lock."""
@@ -325,7 +327,7 @@ class DirectPublications:
             self._doubt(place, _content_of(rival))
             await self._look_later(place, _Report(_content_of(rival)), meets=False)
         else:
-            self._doubts.pop(place, None)
+            self._forget(place)
             await self._outcomes.set_aside(place.file_id, path, rival)
             self._outcomes.repeat(place.file_id)
 
@@ -347,10 +349,20 @@ class DirectPublications:
             await self._meet(place, path, rival)
 
     def _doubt(self, place: Place, content: Content) -> None:
-        self._doubts[place] = _Doubt(content, now_s() + DOUBT_PAUSES_S[0])
-        self._doubts.move_to_end(place)
+        with self._master.view() as context:
+            path = write_through.path_at(context, place.mount_id, place.ufs_path)
+        self._forget(place)
+        self._doubts[place] = _Doubt(path, content, now_s() + DOUBT_PAUSES_S[0])
+        self._master.published.doubted.setdefault(path, {})[place.file_id] = content
         if len(self._doubts) > DOUBTS_MAX:
-            self._doubts.popitem(last=False)
+            self._forget(next(iter(self._doubts)))
+
+    def _forget(self, place: Place) -> None:
+        doubt, doubted = self._doubts.pop(place, None), self._master.published.doubted
+        if doubt is not None and doubt.path in doubted:
+            doubted[doubt.path].pop(place.file_id, None)
+            if not doubted[doubt.path]:
+                del doubted[doubt.path]
 
     def _is_doubted(self, place: Place, found: FoundStatus) -> bool:
         """Return whether an object is the one that an attempt has announced or reported."""
@@ -365,7 +377,9 @@ class DirectPublications:
                 for place in [place for place, doubt in self._doubts.items() if doubt.due_s <= now_s()]:
                     await self._check(place)
         finally:
-            self._doubts.clear()  # the next leader may persist these files, and delete them in the cluster only
+            # The next leader may persist these files, and then delete them in the cluster only.
+            self._doubts.clear()
+            self._master.published.doubted.clear()
 
     async def _check(self, place: Place) -> None:
         doubt = self._doubts.get(place)
@@ -385,7 +399,7 @@ class DirectPublications:
         if doubt.look_count < len(DOUBT_PAUSES_S):
             doubt.due_s = now_s() + DOUBT_PAUSES_S[doubt.look_count]
         elif self._doubts.get(place) is doubt:
-            del self._doubts[place]
+            self._forget(place)
 
 
 class Comparison(UfsWriter):

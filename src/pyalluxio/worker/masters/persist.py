@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
+    DataLoss,
     InvariantViolated,
     NotFound,
     UfsError,
@@ -174,7 +175,7 @@ class Persister:
         file_id = order.file_id
         self._reasons[file_id] = str(error)
         failures = self._failures.get(file_id, 0) + 1
-        if isinstance(error, (BlockDoesNotExist, UfsRefused)) or failures >= RETRY.attempts_max:
+        if isinstance(error, (BlockDoesNotExist, DataLoss, UfsRefused)) or failures >= RETRY.attempts_max:
             log.error("File %d was not persisted; the master chooses the worker that tries next: %s", file_id, error)
             self._leave(file_id)
             return
