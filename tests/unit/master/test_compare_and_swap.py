@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.client import options
 from pyalluxio.client.write.new_file import NewFile
-from pyalluxio.errors import FileReplaced, Unimplemented
+from pyalluxio.errors import FileAlreadyExists, FileReplaced, Unimplemented
 from pyalluxio.master.state.tx import INODES
 from tests.unit.client.master_in_process import Files
 from tests.unit.master.master_harness import Disk, Harness, plain
@@ -95,3 +95,21 @@ async def test_refused_while_an_older_master_may_lead() -> None:
             await written(cluster, old.fileId, b"new")
         with disk.store.read() as view:
             assert len(list(view.scan(INODES))) == 1
+
+
+@pytest.mark.parametrize("is_new", [False, True])
+async def test_the_storage_decides_against_another_program(*, is_new: bool) -> None:
+    """The namespace still has the old state. Equal bytes are no excuse: both writers of a lock file would win."""
+    async with Disk().master() as cluster:
+        fs = Files(cluster)
+        file_id = None if is_new else (await cluster.through_file("/f")).fileId
+        wanted = options.create_file(fs.defaults, write_type="CACHE_THROUGH", hidden=True, if_file_id=file_id)
+        file = await NewFile.create(fs.context, "/f", wanted)
+        await cluster.ufs.put(plain(file.created.ufs_path), b"the same")
+        await cluster.complete(file.created.path, ufsLength=8)
+        await cluster.ufs.put("/data/f", b"the same")
+        theirs = await cluster.ufs.status("/data/f")
+        with pytest.raises(FileAlreadyExists if is_new else FileReplaced):
+            await swap(cluster, file)
+        assert await cluster.ufs.status("/data/f") == theirs
+        assert await lengths(cluster) == (8, 8)

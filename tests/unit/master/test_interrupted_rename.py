@@ -14,7 +14,7 @@ async def test_a_repeated_rename_does_not_delete_its_own_copy(monkeypatch: pytes
     disk = Disk()
     attempts = []
 
-    async def rename_file(source: str, target: str) -> None:
+    async def rename_file(source: str, target: str, **_: object) -> None:
         attempts.append(source)
         if len(attempts) == 1:
             await disk.ufs.put(target, b"new")

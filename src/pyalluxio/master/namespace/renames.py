@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from pyalluxio import path as paths
+from pyalluxio.errors import FileReplaced
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.path_times import Descendants
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import renamed_paths
+from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
+from pyalluxio.ufs import ConditionFailed
 
 
 async def rename(
@@ -27,6 +30,11 @@ async def rename(
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:
         await master.change(user, request)
+    except ConditionFailed as error:
+        await metadata.resync(request.new_path)  # the loser of a race reads the winner's file next
+        if request.if_file_id is not None:
+            raise FileReplaced.at(request.new_path, request.if_file_id) from error
+        raise already_exists(request.new_path) from error
     except DirectoryVanished:
         # After this, it only has what exists in the cluster alone.
         await metadata.resync(request.path)

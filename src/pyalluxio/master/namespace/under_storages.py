@@ -268,6 +268,7 @@ class UnderStorages:
         return True
 
     async def _rename(self, ufs: Ufs, step: steps.Rename, fence: Fence, *, is_repeated: bool) -> StepResult:
+        condition = None
         try:
             source = await ufs.status(step.ufs_path)
             if step.is_directory and await ufs.is_rename_under_way(step.ufs_path, step.new_ufs_path):
@@ -295,10 +296,19 @@ class UnderStorages:
                 # A bucket's copy replaces an object. It may be that of an earlier attempt, and soon the only one.
                 if step.is_directory or not ufs.is_object_store:
                     await ufs.delete_file(step.new_ufs_path)
+            elif step.if_stored is not None and source is not None:
+                condition = await _condition_of(ufs, step, source, is_repeated=is_repeated)
             elif step.is_target_free and source is not None and not source.is_directory:
                 await _check_free(ufs, step, source)
-            await _move(ufs, step, fence)
-        except (FailedPrecondition, FileAlreadyExists, NotLeader, steps.DirectoryVanished, steps.Interrupted):
+            await _move(ufs, step, fence, condition)
+        except (
+            ConditionFailed,
+            FailedPrecondition,
+            FileAlreadyExists,
+            NotLeader,
+            steps.DirectoryVanished,
+            steps.Interrupted,
+        ):
             raise
         except AlluxioError as error:
             raise Unknown(
@@ -379,13 +389,25 @@ def _adopted(ufs: Ufs, status: UfsStatus) -> StepResult:
     )
 
 
-async def _move(ufs: Ufs, step: steps.Rename, fence: Fence) -> None:
+async def _condition_of(ufs: Ufs, step: steps.Rename, source: UfsStatus, *, is_repeated: bool) -> Condition | None:
+    """Return the condition of a rename for the storage. Raises ConditionFailed: the target shows that it fails."""
+    there = await ufs.status(step.new_ufs_path) if step.if_stored or is_repeated else None
+    if is_repeated and there is not None and await _is_free(ufs, step.new_ufs_path, step.ufs_path, source):
+        return None  # the copy of an earlier attempt
+    if not step.if_stored:
+        return ABSENT
+    if there is None or not older_version.is_same(step.if_stored, fingerprint_text(ufs, there)):
+        raise ConditionFailed(f"Another program has replaced or deleted {step.new_ufs_path}.")
+    return Condition(there.content_hash)
+
+
+async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition | None) -> None:
     """Rename in the storage. A bucket copies and then deletes, so its failure may leave any part of that done."""
     try:
         if step.is_directory:
             await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm)
         else:
-            await ufs.rename_file(step.ufs_path, step.new_ufs_path)
+            await ufs.rename_file(step.ufs_path, step.new_ufs_path, condition=condition)
     except UfsError as error:
         if not ufs.is_object_store:
             raise

@@ -117,6 +117,7 @@ def plan(context: ReadContext, request: RenameRequest) -> tuple[UfsStep, ...]:
                 replaced,
                 is_target_free=is_hidden or (checked.replaced is None and not request.replaces_file),
                 is_hidden=is_hidden,
+                if_stored=_condition(checked, request),
                 is_only_older=checked.inode.persistence_state != PERSISTED or _awaits_first_file(context, checked),
             )
         )
@@ -130,6 +131,17 @@ def _awaits_first_file(context: ReadContext, checked: _Checked) -> bool:
     below = list(islice(children_first(context.tx, checked.inode, checked.source.path), EXAMINED_MAX))
     stored = [inode for _, inode in below if not inode.is_directory and older_version.is_stored(inode)]
     return len(below) < EXAMINED_MAX and bool(stored) and not any(inode.completed for inode in stored)
+
+
+def _condition(checked: _Checked, request: RenameRequest) -> str | None:
+    """Return what the storage must have at the target of a file that was written through; see `Rename.if_stored`."""
+    if checked.inode.persistence_state != PERSISTED:
+        return None
+    if request.completes_file:
+        return ""
+    if request.if_file_id is None or checked.replaced is None:
+        return None
+    return older_version.stored_fingerprint(checked.replaced) or None
 
 
 def known_by(context: ReadContext, path: str) -> tuple[StoredFile, ...]:

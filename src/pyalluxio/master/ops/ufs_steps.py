@@ -84,6 +84,8 @@ class Rename(Struct, frozen=True):
     is_hidden       the namespace has a file at the target, which hides the other program's
     is_only_older   the storage has at most an older version of the file, or the directory has only files that are not
                     stored yet: if the source is missing, there is nothing to rename
+    if_stored       the writer's condition for the target: the fingerprint of a file, or "" for no file; else
+                    ConditionFailed, and nothing changes. None: it has no condition
     """
 
     path: str
@@ -96,6 +98,7 @@ class Rename(Struct, frozen=True):
     is_target_free: bool = False
     is_hidden: bool = False
     is_only_older: bool = False
+    if_stored: str | None = None
 
 
 class ReadFingerprint(Struct, frozen=True):
