@@ -173,9 +173,9 @@ def test_a_stored_file_that_appears_is_not_replaced(cluster: Cluster, fs: FileSy
     (folder / "during").write_bytes(b"theirs")
     with pytest.raises(AlreadyExists, match="another program"):
         file.close()
-    assert fs.list_status(f"/{folder.name}") == []
+    assert [status.name for status in fs.list_status(f"/{folder.name}")] == ["before", "during"]
     for path in (folder / "before", folder / "during"):
-        assert path.read_bytes() == b"theirs"
+        assert path.read_bytes() == fs.read_bytes(f"/{folder.name}/{path.name}") == b"theirs"
         fs.write_bytes(f"/{folder.name}/{path.name}", b"ours", write_type=write_type, overwrite=True)
         assert path.read_bytes() == b"ours"
     assert sorted(path.name for path in folder.iterdir()) == ["before", "during"]
