@@ -18,6 +18,7 @@ from pyalluxio.fsspec import cache_s3
 from tests.e2e import cluster as clusters
 from tests.e2e import proxy
 from tests.e2e.cluster import Cluster
+from tests.e2e.older_program import source_of
 from tests.e2e.proxy import Proxy
 from tests.odd_service import OddService, odd_service
 from tests.s3_server import KEY_ID, SECRET, S3Server
@@ -137,6 +138,34 @@ def test_attributes_are_persisted_later(fs: FileSystem, endpoint: Proxy, s3: S3S
     assert attributes_of(s3.client, bucket, "later") == EXPECTED
     wait_until(lambda: attributes_of(s3.client, bucket, "tagged") == {**DESCRIBED, "Tags": {"other": "tag"}})
     wait_until(lambda: fs.get_status(f"/{bucket}/tagged").xattr["s3_as_of"] != b"tags changed")
+
+
+@pytest.mark.full
+def test_the_master_keeps_attributes_that_an_older_worker_drops(s3: S3Server, tmp_path: Path) -> None:
+    """The first request for the tags would replace all that was acknowledged by the bucket's bare object."""
+    with clusters.running(tmp_path, workers=0, master={"alluxio.master.worker.connect.wait.time": "1s"}) as cluster:
+        cluster.add_worker(source=source_of("f4286669", tmp_path / "old"))
+        with cluster.file_system() as fs, proxy.running(tmp_path / "proxy", cluster.client) as endpoint:
+            bucket, client = s3.new_bucket(), endpoint.s3()
+            fs.mount(f"/{bucket}", f"s3://{bucket}", properties=s3.options)
+            client.put_object(Bucket=bucket, Key="small", Body=b"x", **TAGGED)
+            upload(client, bucket, "parts", **TAGGED)
+            fs.copy(f"/{bucket}/small", f"/{bucket}/later")
+            wait_until(lambda: fs.get_status(f"/{bucket}/later").is_persisted)
+            fs.list_status(f"/{bucket}", sync_interval_ms=0)
+            for key in ("small", "parts", "later") * 2:
+                assert attributes_of(client, bucket, key) == EXPECTED, key
+
+
+def test_the_master_keeps_metadata_that_an_older_endpoint_changes(
+    fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str
+) -> None:
+    """It copies an object onto itself by setting all three attributes, also tags that it has never seen."""
+    client = endpoint.s3()
+    s3.client.put_object(Bucket=bucket, Key="a", Body=b"x", **TAGGED)
+    fs.set_attribute(f"/{bucket}/a", xattr={"s3_content_type": b"a/b", "s3_headers": b"", "s3_tags": b""})
+    assert [attributes_of(client, bucket, "a")["ContentType"] for _ in range(2)] == ["a/b", "a/b"]
+    assert attributes_of(s3.client, bucket, "a") == EXPECTED
 
 
 def test_objects_of_other_programs_show_their_attributes(

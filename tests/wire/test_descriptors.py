@@ -56,7 +56,7 @@ ADDITIONS = {
     "alluxio.grpc.block.GetWorkerIdPRequest": {"keptId": 10001},
     "alluxio.grpc.block.GetWorkerIdPResponse": {"clusterId": 10001},
     "alluxio.grpc.block.NotifyWorkerIdPResponse": {"clusterId": 10001},
-    "alluxio.grpc.block.WorkerInfo": {"onlyThere": 10001, "activeStreams": 10002},
+    "alluxio.grpc.block.WorkerInfo": {"onlyThere": 10001, "activeStreams": 10002, "storesAttributes": 10003},
     "alluxio.grpc.block.BlockHeartbeatPRequest": {
         "reportSession": 10001,
         "reportNumber": 10002,

@@ -127,7 +127,10 @@ class FileInfo(NamedTuple):
 
 
 class WorkerInfo(NamedTuple):
-    """A live worker; capacity is the total, free or not."""
+    """A live worker; capacity is the total, free or not.
+
+    stores_attributes  the content type, user metadata and tags of its files reach the bucket; the master takes part
+    """
 
     worker_id: int
     address: WorkerAddress
@@ -136,6 +139,7 @@ class WorkerInfo(NamedTuple):
     used_bytes: int
     capacity_bytes_on_tiers: Mapping[str, int] = _NOTHING
     used_bytes_on_tiers: Mapping[str, int] = _NOTHING
+    stores_attributes: bool = False
 
 
 class MountPoint(NamedTuple):
@@ -188,6 +192,7 @@ def worker_info(message: Any) -> WorkerInfo:
         used_bytes=message.usedBytes,
         capacity_bytes_on_tiers=dict(message.capacityBytesOnTiers),
         used_bytes_on_tiers=dict(message.usedBytesOnTiers),
+        stores_attributes=message.storesAttributes,
     )
 
 

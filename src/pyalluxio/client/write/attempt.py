@@ -157,6 +157,8 @@ class Attempt:
         """Complete the file with these extended attributes, and give it its path if it was written beside it."""
         master, file, defaults = self.context.master, self.file, self.settings.defaults
         created, wait_ms = file.created, self.options.persistence_wait_ms
+        if file.options.xattr:
+            xattr = {**xattr, **self._mark_of_unstored_attributes()}
         completing = request_options.complete_file(
             defaults,
             ufs_length=length_bytes if self.options.is_through else None,
@@ -184,6 +186,14 @@ class Attempt:
             # An official master leads by now, which has left the file the time to live of a temporary one.
             common = file.options.commonOptions
             await master.set_attribute(file.path, request_options.set_ttl(defaults, common.ttl, common.ttlAction))
+
+    def _mark_of_unstored_attributes(self) -> dict[str, bytes]:
+        """Return the mark by which the master keeps an object's attributes, if an older server may drop them."""
+        if all(worker.stores_attributes for worker in self.context.workers_known):
+            return {}
+        from pyalluxio.ufs.attributes import AS_OF, of_object  # late: short commands do not load that package
+
+        return {AS_OF: b""} if of_object(self.file.options.xattr) else {}
 
     async def _set_xattr(self, xattr: Mapping[str, bytes]) -> None:
         options = request_options.set_attribute(self.settings.defaults, xattr=xattr)

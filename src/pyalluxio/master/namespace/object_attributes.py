@@ -20,7 +20,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs import Ufs, attributes, fingerprint
-from pyalluxio.ufs.attributes import AS_OF, TAGS, WRITTEN
+from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE, HEADERS, TAGS, WRITTEN
 
 log = logging.getLogger(__name__)
 
@@ -97,7 +97,7 @@ class ObjectAttributes:
     # --- changing tags ---------------------------------------------------------------------------------------------
 
     async def before_change(self, user: str, request: SetAttributeRequest) -> SetAttributeRequest:
-        """Send the tags of a request to the bucket, or arrange for that; return the request to carry out then.
+        """Send the tags of a request that changes attributes, or arrange for that; return the request to carry out.
 
         Raises:   like `set_attribute.plan`, and the bucket's refusal; the namespace then stays as it is.
         """
@@ -110,11 +110,15 @@ class ObjectAttributes:
         if found is None:
             return request
         is_removal = request.xattr_strategy is XAttrStrategy.DELETE_KEYS
-        if rules.is_stored(found.inode):
+        state: bytes | None
+        if CONTENT_TYPE in request.xattr or HEADERS in request.xattr:
+            # As from an older endpoint. Only a new object could bring them into the bucket, so the master keeps them.
+            state = b""
+        elif rules.is_stored(found.inode):
             await self._send(found, {} if is_removal else attributes.tags_of(request.xattr))
             # Otherwise the tags alone would count as all attributes of an object that was never asked for them.
             state = rules.OUTDATED if rules.are_unknown(found.inode) else None
-        elif found.inode.persistence_state == TO_BE_PERSISTED:
+        elif found.inode.persistence_state == TO_BE_PERSISTED and not rules.are_only_here(found.inode):
             state = rules.TAGS_CHANGED
             self._watch(found.inode.id)
         else:

@@ -2,8 +2,8 @@
 
 Listings have no attributes, so they are requested when the S3 endpoint first needs them. A program that only replaces
 the metadata of an object leaves its content hash as it is, but not its time: a comparison that finds a later time marks
-the attributes as outdated. A file that has attributes but no `AS_OF` was written by an older version, which did not
-store them in the bucket, and keeps them.
+the attributes as outdated. A file that has attributes but no `AS_OF` was written with an older or official server,
+which does not store them in the bucket, and keeps them.
 """
 
 from __future__ import annotations
@@ -36,6 +36,11 @@ def is_stored(inode: Inode) -> bool:
 def are_unknown(inode: Inode) -> bool:
     """Return whether the attributes of a file were never seen."""
     return not state_of(inode) and not attributes.of_object(inode.xattr)
+
+
+def are_only_here(inode: Inode) -> bool:
+    """Return whether a file has attributes that its bucket may never get."""
+    return not state_of(inode) and not are_unknown(inode)
 
 
 def are_outdated_by(inode: Inode, modified_ms: int | None) -> bool:

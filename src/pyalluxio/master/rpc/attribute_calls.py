@@ -21,7 +21,7 @@ from pyalluxio.master.rpc import file_requests as requests
 from pyalluxio.master.rpc.call_ids import call_id
 from pyalluxio.master.rpc.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
-from pyalluxio.ufs.attributes import TAGS
+from pyalluxio.ufs.attributes import OF_OBJECT
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
@@ -47,7 +47,7 @@ class AttributeCalls:
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
         await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
-        if TAGS in wanted.xattr and not wanted.recursive:
+        if not wanted.xattr.keys().isdisjoint(OF_OBJECT) and not wanted.recursive:
             wanted = await self._objects.before_change(call.user, wanted)
         try:
             await self._master.change(call.user, wanted)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
@@ -473,6 +474,9 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int) -> pb.WorkerInfo:
         info.usedBytesOnTiers.update(worker.used_on_tiers)
     if wanted(field.BUILD_VERSION):
         info.buildVersion.CopyFrom(BuildVersion(version=worker.version, revision=worker.revision))
+        release = re.match(r"(\d{1,4})\.(\d{1,4})", worker.revision)  # an official worker has the id of a commit
+        if release and (int(release[1]), int(release[2])) >= (0, 3):
+            info.storesAttributes = True
     if wanted(field.NUM_VCPU):
         info.numVCpu = worker.vcpu_count
     return info
