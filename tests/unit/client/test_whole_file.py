@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.write import placement, whole_file
-from pyalluxio.errors import AlluxioError, Cancelled, Unauthenticated, Unavailable
+from pyalluxio.errors import AlluxioError, AlreadyExists, Cancelled, Unauthenticated, Unavailable
 from pyalluxio.retry import RESTARTING
 
 WORKERS = ("w1", "w2")
@@ -20,6 +20,7 @@ class Writer:
 
     is_removed = True
     is_refused = False
+    may_be_stored = False
     error: type[AlluxioError] = Unavailable
     status = SimpleNamespace(path="/f")
 
@@ -73,6 +74,20 @@ async def test_workers_that_restart_one_after_the_other(
     monkeypatch.setattr(placement, "RESTARTS", placement.RESTARTS._replace(base_ms=0))
     monkeypatch.setattr(Writer, "error", error)
     assert await write({"w1", "w2"}, returning=True) == 3
+
+
+@pytest.mark.parametrize("may_be_stored", [False, True])
+async def test_a_writer_does_not_lose_against_itself(*, may_be_stored: bool) -> None:
+    """Its worker died after the object was sent. After a refusal, the caller would append or commit a second time."""
+
+    async def create_file(path: str, avoid: Collection[str]) -> Writer:
+        raise AlreadyExists(f"{path} exists.")
+
+    files: Any = SimpleNamespace(create_file=create_file)
+    first: Any = Writer({"w1"})
+    first.may_be_stored = may_be_stored
+    with pytest.raises(Unavailable if may_be_stored else AlreadyExists):
+        await whole_file.write_whole(files, first, lambda writer: first.fill())
 
 
 async def test_workers_that_stay_down(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -169,7 +169,7 @@ async def matching_object(request: Request, if_match: str) -> FileInfo:
     address = request.address
     for sync_interval_ms in (None, 0):
         try:
-            found = await request.fs.get_status(address.path, sync_interval_ms=sync_interval_ms)
+            found = await request.fs.get_status(address.new_path, sync_interval_ms=sync_interval_ms)
         except (NotFound, NotDirectory):
             refusal = _no_object(request)
             continue
@@ -178,7 +178,7 @@ async def matching_object(request: Request, if_match: str) -> FileInfo:
         if found.is_directory != address.is_folder:
             refusal = _no_object(request)
         elif not (found.is_directory or found.is_completed):
-            refusal = _being_written(address.path)
+            refusal = _being_written(address.new_path)
         elif any(etag is not None and conditions.matches(if_match, etag) for etag in etags):
             return found
         else:

@@ -283,7 +283,7 @@ def _compare(condition: Condition, path: str) -> None:
     """Check a condition right before a rename that cannot decide it."""
     warn_of_gap("A folder", condition)
     try:
-        current_hash = content_hash_of(os.stat(path))
+        current_hash: str | None = content_hash_of(os.stat(path))
     except FileNotFoundError:
         current_hash = "" if os.path.lexists(path) else None
     condition.check(path, current_hash)

@@ -21,7 +21,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist, Unavailable
-from pyalluxio.ufs.interface import DEFAULT_FILE, CreateOptions, UfsReader, UfsStatus, UfsWriter
+from pyalluxio.ufs.interface import DEFAULT_FILE, Condition, CreateOptions, UfsReader, UfsStatus, UfsWriter
 from pyalluxio.ufs.local.known_folder import FolderWatch
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.names import local_path
@@ -58,17 +58,19 @@ class SharedFolder(LocalUfs):
         await self._require_writable(path)
         return await super().create(path, options)
 
-    async def write(self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> UfsStatus | None:
+    async def write(
+        self, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE, *, condition: Condition | None = None
+    ) -> UfsStatus | None:
         await self._ask_if_due()
         where = local_path(path)
 
         def write_if_shared() -> UfsStatus | bool | None:
-            return self._is_shared(where) and write_file(where, data, options, self.root)
+            return self._is_shared(where) and write_file(where, data, options, self.root, condition)
 
         if not isinstance(status := await in_thread(write_if_shared), bool):
             return status
         await self._require_shared(path)
-        return await super().write(path, data, options)
+        return await super().write(path, data, options, condition=condition)
 
     async def _require_writable(self, path: str) -> None:
         await self._ask_if_due()
