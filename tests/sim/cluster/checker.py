@@ -316,9 +316,8 @@ class DataChecker:
         """Yield the disks that have a block intact, and the key of its object if it has overflowed into the bucket."""
         disks, damage = self._cluster.disks.by_host.values(), self._cluster.damage
         yield from (disk for disk in disks if block_id in disk.block_ids() and damage.is_intact(disk, block_id))
-        yield from (
-            key for root in ("main", "far") if (key := overflow_path(root, block_id)) in self._cluster.bucket.objects
-        )
+        keys = (overflow_path(root, block_id) for root in ("main", "far", "team"))
+        yield from (key for key in keys if key in self._cluster.bucket.objects)
 
     def _content_of(self, inode: Inode) -> bytes | None:
         if self.missing_blocks(inode):

@@ -25,7 +25,13 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.streamed import _Replica
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.master.commit.whole_changes import WholeChanges
-from pyalluxio.master.ops import lost_files, older_version, rename
+from pyalluxio.master.namespace import max_ages
+from pyalluxio.master.namespace.known_names import KnownNames
+from pyalluxio.master.namespace.revalidation import Revalidation
+from pyalluxio.master.ops import conflicts, delete, lost_files, older_version, rename
+from pyalluxio.master.persist.direct_publications import DirectPublications
+from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
 from pyalluxio.worker.disk import local_blocks
@@ -35,13 +41,17 @@ from pyalluxio.worker.masters.writers_pins import Judgement, WritersPins
 from pyalluxio.worker.rpc import cache_requests
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.ufs import known_files
+from pyalluxio.worker.ufs.publishing import Publication, Published
 from tests.sim.checker import Violation
 from tests.sim.cluster.cluster import Cluster
+from tests.sim.cluster.faults import OUTAGES
+from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.system import Change, StandIn, changed
 from tests.sim.world import chance
 
 RUNS_MAX = 100
 WRONG_READ = "has read|is persisted and has"
+TOO_OLD = "an answer is older than"
 ONLY_COPY = "the only copy of its blocks"
 BROKEN_PROMISE = "must have one of"
 # An object that no file records is loaded, or leaks, or keeps a later file at its path from being persisted.
@@ -222,6 +232,85 @@ def outage_taken_for_absence() -> list[Change]:
             return False
 
     return [(ObjectUfs, "_file", file), (ObjectUfs, "_has_below", has_below)]
+
+
+# --- other programs in the bucket -------------------------------------------------------------------------------------
+
+
+def _without_condition(is_affected: Callable[[Condition], bool]) -> list[Change]:
+    """Return the change by which a worker does not send some conditions of files that are written through."""
+    real = Publication.close
+
+    async def close(self: Publication, writer: Any, published: Published) -> str | None:
+        if published.condition is not None and is_affected(published.condition):
+            published.condition = None
+        return await real(self, writer, published)
+
+    return [(Publication, "close", close)]
+
+
+@mutant(r"the commit \S+ is lost", run=SharedCluster)
+def absence_checked_by_the_master_alone() -> list[Change]:
+    """The master looks at the key of a new file, and the worker then stores it without a condition."""
+    return _without_condition(lambda condition: condition == ABSENT)
+
+
+@mutant(r"the swap to \S+ is lost", run=SharedCluster)
+def version_checked_by_the_master_alone() -> list[Change]:
+    """A compare-and-swap compares with the namespace, and not with the bucket."""
+    return _without_condition(lambda condition: condition != ABSENT)
+
+
+@mutant("of the other program is lost", run=SharedCluster)
+def persisted_without_a_condition() -> list[Change]:
+    """Persisting replaces whatever is at the file's key."""
+    real = DirectPublications.answer
+
+    async def answer(self: DirectPublications, *arguments: Any) -> Any:
+        reply = await real(self, *arguments)
+        reply.ClearField("onlyNew")
+        return reply
+
+    return [(DirectPublications, "answer", answer)]
+
+
+@mutant("of the cluster is lost", run=SharedCluster)
+def conflicting_file_dropped() -> list[Change]:
+    """A file that meets another program's object is deleted instead of being kept aside."""
+    real = conflicts.set_aside
+
+    def set_aside(context: Any, file_id: int, *arguments: Any) -> str | None:
+        kept = real(context, file_id, *arguments)
+        if kept is not None:
+            delete.remove_inode(context, inode_of(context.tx, file_id), kept)
+        return kept
+
+    return [(conflicts, "set_aside", set_aside)]
+
+
+@mutant(TOO_OLD, run=SharedCluster)
+def later_pages_never_expire() -> list[Change]:
+    """A listing that begins after a key is answered from the namespace, however old that is."""
+    real = Revalidation.ensure_page
+
+    async def ensure_page(self: Revalidation, path: str, after: str, *arguments: Any, **options: Any) -> str:
+        known = self.known_upto(path, after, **options)
+        return known if after and known > after else await real(self, path, after, *arguments, **options)
+
+    return [(Revalidation, "ensure_page", ensure_page)]
+
+
+@mutant(TOO_OLD, run=SharedCluster)
+def missing_names_last_as_long_as_files() -> list[Change]:
+    """Listings and missing names get the longer maximum age of known files."""
+    real = max_ages._ages
+    return [(max_ages, "_ages", lambda age_s, listing_s: real(age_s, age_s))]
+
+
+@mutant("absence without the bucket's word", *OUTAGES, run=SharedCluster)
+def unlisted_directory_counts_as_known() -> list[Change]:
+    """During an outage, the namespace is taken for all that the bucket has."""
+    return [(KnownNames, "has_all", lambda self, context, path: True)]
 
 
 # --- clients ---------------------------------------------------------------------------------------------------------

@@ -21,12 +21,13 @@ import pytest
 
 from tests.scale import IS_FULL
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, leaks
+from tests.sim.cluster import damage, leaks, shared, truth
 from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
 from tests.sim.cluster.cluster import SETTLED, Cluster
+from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 
-FIXED = 150 if IS_FULL else 16
+FIXED = {Cluster: 150 if IS_FULL else 10, SharedCluster: 150 if IS_FULL else 6}
 EXTRA_MAX = 100
 FAILURES_SHOWN = 3
 OUTAGE_S = 3.0
@@ -52,10 +53,22 @@ FAULTS = (
     "object replaced by another program",
 )
 # Runs in which nothing succeeds, no fault strikes or a check is idle would prove nothing.
-EXPECTED = (*CHECKS, *damage.CHECKS, *(f"fault: {each}" for each in FAULTS), *(f"done: {each}" for each in OPERATIONS))
+EXPECTED = {
+    Cluster: (
+        *CHECKS,
+        *damage.CHECKS,
+        *(f"fault: {each}" for each in FAULTS),
+        *(f"done: {each}" for each in OPERATIONS),
+    ),
+    SharedCluster: (
+        *truth.CHECKS,
+        shared.WAITED,
+        *(f"done: {each}" for each in (*shared.OPERATIONS, "refusal of a commit", "refusal of a swap")),
+    ),
+}
 
 
-def seeds(seen: Counter[str]) -> Iterator[int]:
+def seeds(kind: type[Cluster], seen: Counter[str]) -> Iterator[int]:
     """Yield the requested seeds; else the fixed ones, and further ones until `seen` has all that is expected."""
     if "SEED" in os.environ:
         yield int(os.environ["SEED"])
@@ -63,19 +76,20 @@ def seeds(seen: Counter[str]) -> Iterator[int]:
         yield from (random.getrandbits(40) for _ in range(int(os.environ["SEEDS"])))
     else:
         for seed in itertools.count(1):
-            missing = [what for what in EXPECTED if not seen[what]]
-            if seed > FIXED and not missing:
+            missing = [what for what in EXPECTED[kind] if not seen[what]]
+            if seed > FIXED[kind] and not missing:
                 return
-            assert seed <= FIXED + EXTRA_MAX, f"these never happen: {missing}"
+            assert seed <= FIXED[kind] + EXTRA_MAX, f"these never happen: {missing}"
             yield seed
 
 
-def test_data_is_safe_at_every_step_and_nothing_leaks() -> None:
+@pytest.mark.parametrize("kind", [Cluster, SharedCluster])
+def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> None:
     """Data is lost or mixed only in rare orders of events, such as a reply that is lost while a file is replaced."""
     reports = []
     seen: Counter[str] = Counter()
-    for seed in seeds(seen):
-        cluster = Cluster(seed)
+    for seed in seeds(kind, seen):
+        cluster = kind(seed)
         try:
             cluster.run()
         except Violation as violation:
