@@ -40,6 +40,10 @@ class Object(NamedTuple):
     data: bytes
 
 
+def _hash_of(data: bytes | bytearray) -> str:
+    return f"{zlib.crc32(data):08x}{len(data):x}"
+
+
 class Bucket:
     """The objects, and the condition of the service."""
 
@@ -47,6 +51,7 @@ class Bucket:
         self._cluster = cluster
         self._rng = rng
         self.objects: dict[str, Object] = {}
+        self.has_predictable_hashes = cluster.seed % 2 == 0  # as S3 has, unlike Azure and Google Cloud
         self.is_away = False
         self.is_silent = False
         self.delay_s = 0.0
@@ -65,7 +70,7 @@ class Bucket:
     def store(self, key: str, data: bytes, *, condition: Condition | None = None) -> str:
         if condition is not None:
             condition.check(key, self.objects[key].stored.content_hash if key in self.objects else None)
-        content_hash = f"{zlib.crc32(data):08x}{len(data):x}"
+        content_hash = _hash_of(data)
         now_ms = int((EPOCH_S + UPTIME_S + self._cluster.now_s) * 1000)
         self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
         self._changed(key, f"stores {key}, {len(data)} bytes")
@@ -244,6 +249,9 @@ class _Upload(UfsWriter):
         self._data += data
         if len(self._data) // PART_BYTES > parts:
             await self._bucket.request(tuple)
+
+    async def expected_hash(self) -> str | None:
+        return _hash_of(self._data) if self._bucket.has_predictable_hashes else None
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
         # Like the real writers, it aborts the upload if that cannot be completed.
