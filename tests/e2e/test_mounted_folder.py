@@ -486,7 +486,7 @@ def test_refusals_have_the_errno_that_programs_expect(place: Place, fs: FileSyst
 
 def test_links_survive_when_the_metadata_is_loaded_again(place: Place, fs: FileSystem, cluster: Cluster) -> None:
     """The snapshots of a Hugging Face cache are links; as files they would hold a path instead of the weights."""
-    targets = {"short": "blobs/weights", "full": "x" * 1024, "long": "../" * 1365}
+    targets = {"short": "blobs/weights", "full": "x" * 1024, "long": "xy/" * 1365}
     (place.plain / "blobs").mkdir()
     (place.plain / "blobs/weights").write_text("weights")
     (place.plain / "file").write_bytes(bytes(links.SHORT_BYTES))

@@ -15,8 +15,9 @@ import pytest
 from pyalluxio.client import FileSystem
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.fsspec import cache_s3
+from pyalluxio.fuse import links
 from tests.e2e import cluster as clusters
-from tests.e2e import proxy
+from tests.e2e import mounted, proxy
 from tests.e2e.cluster import Cluster
 from tests.e2e.older_program import source_of
 from tests.e2e.proxy import Proxy
@@ -198,6 +199,27 @@ def test_objects_of_other_programs_show_their_attributes(
     assert fs.list_status(f"/{bucket}", sync_interval_ms=0)[0].mode == 0o640
     head = client.head_object(Bucket=bucket, Key="a")
     assert (head["ContentType"], head["Metadata"]) == ("text/plain", {})
+
+
+@mounted.needs_fuse
+def test_content_alone_makes_no_link_to_the_files_of_the_host(
+    cluster: Cluster, fs: FileSystem, s3: S3Server, bucket: str, tmp_path: Path
+) -> None:
+    """A program that stores a download on the mount, and reads it, would get a file that its author has chosen."""
+    made = {"absolute": "/usr/bin/python3", "above": "../../outside", "inside": "../blob"}
+    downloads = {"a": str(tmp_path), "b": "../../outside", "c": "inside/../x"}
+    with mounted.host(tmp_path / "host", cluster.client) as host:
+        folder = host.mount("attr_timeout=0,entry_timeout=0", f"/{bucket}").here / "folder"
+        folder.mkdir()
+        for name, target in made.items():
+            (folder / name).symlink_to(target)
+        for name, target in downloads.items():
+            (folder / name).write_bytes(links.content_of(target.encode()))
+        wait_until(lambda: all(found.is_persisted for found in fs.list_status(f"/{bucket}/folder")))
+        for _ in range(2):
+            assert {each.name: str(each.readlink()) for each in folder.iterdir() if each.is_symlink()} == made
+            assert (folder / "a").read_bytes() == links.content_of(bytes(tmp_path))
+            fs.delete(f"/{bucket}/folder", recursive=True, alluxio_only=True)
 
 
 @pytest.fixture

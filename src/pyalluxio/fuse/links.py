@@ -7,6 +7,9 @@ none. A listing does have the length. So links have one of two fixed lengths, an
 The format is that of Minshall and French, in which the SMB clients of Linux and macOS store links: `XSym`, the length
 of the target in four digits, its MD5 and the target, each on a line, and blanks up to 1,067 bytes. It has room for
 1,024 bytes; a longer target gets the same form with room for 4,096.
+
+Anyone who supplies a download or an upload chooses its content. So content alone makes no link that leaves the mounted
+folder, and would show the host's files: its object must also have the user metadata that a mount gives every link.
 """
 
 from __future__ import annotations
@@ -17,16 +20,20 @@ import hashlib
 from collections import OrderedDict
 from collections.abc import Sequence
 
+from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, NotFound, OutOfRange, PermissionDenied
 from pyalluxio.fuse.attributes import SYMLINK
+from pyalluxio.ufs import attributes
 
 _HEAD_BYTES = 43
 SHORT_BYTES, LONG_BYTES = _LENGTHS = (_HEAD_BYTES + 1024, _HEAD_BYTES + 4096)
 REMEMBERED_MAX = 50_000
 READ_AT_ONCE = 16
 PAGE_WAIT_S = 10.0
+_MARK = "xsym"
+MARKED = attributes.as_written(attributes.as_xattr(attributes.Attributes(metadata={_MARK: "1"})))
 
 
 def content_of(target: bytes) -> bytes:
@@ -47,6 +54,16 @@ def target_in(content: bytes) -> bytes:
     return target if is_valid and content.startswith(content_of(target)[: _HEAD_BYTES + len(target)]) else b""
 
 
+def stays_within(target: bytes, depth: int) -> bool:
+    """Return whether a target stays in the folder that is `depth` levels above the link's directory.
+
+    `..` after a name does not count as staying, since that name may be a link.
+    """
+    names = [name for name in target.split(b"/") if name not in (b"", b".")]
+    up = names.count(b"..")
+    return not target.startswith(b"/") and up <= depth and b".." not in names[up:]
+
+
 def is_unclear(status: FileInfo) -> bool:
     """Return whether only its content shows whether a file is a link."""
     return status.length in _LENGTHS and not status.is_directory and status.is_completed and SYMLINK not in status.xattr
@@ -55,8 +72,9 @@ def is_unclear(status: FileInfo) -> bool:
 class Links:
     """Reads the files that may be links, each version once."""
 
-    def __init__(self, fs: AsyncFileSystem) -> None:
+    def __init__(self, fs: AsyncFileSystem, root_path: str) -> None:
         self._fs = fs
+        self._root_path = root_path
         self._targets: OrderedDict[int, bytes] = OrderedDict()  # by file id; empty: not a link
 
     async def cleared(self, status: FileInfo) -> FileInfo:
@@ -77,7 +95,20 @@ class Links:
                 self._targets[status.file_id] = target
                 if len(self._targets) > REMEMBERED_MAX:
                     self._targets.popitem(last=False)
+        depth = paths.relative(status.path, self._root_path).count("/")
+        if not stays_within(target, depth) and not await self._is_marked(status):
+            target = b""
         return status._replace(xattr={**status.xattr, SYMLINK: target})
+
+    async def _is_marked(self, status: FileInfo) -> bool:
+        if status.is_direct:  # no master answers
+            return False
+        try:
+            described = await self._fs.get_object_status(status.path)
+        except NotFound:
+            return False
+        headers = attributes.headers_of(described.xattr)
+        return described.file_id == status.file_id and attributes.USER_PREFIX + _MARK in headers
 
     async def cleared_page(self, page: Sequence[FileInfo]) -> list[FileInfo]:
         """Return a listing's statuses; those that cannot be read in time stay unclear, and do not fail the listing."""

@@ -101,7 +101,7 @@ class Names:
 
     async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
         """Create an empty file, or a symbolic link."""
-        xattr = {SYMLINK: link_target} if link_target else None
+        xattr = {SYMLINK: link_target, **links.MARKED} if link_target else None
         content = links.content_of(link_target) if link_target else b""
         async with self._tree.gate.using(parent):
             await self._tree.fs.write_bytes(self._tree.path_in(parent, name), content, mode=mode, xattr=xattr)

@@ -31,7 +31,7 @@ class Tree:
         self.source = source or root.path
         self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
         self.gate = PathGate()
-        self.links = Links(fs)
+        self.links = Links(fs, root.path)
         self.device: str | None = None  # as in the table of mounts, once it is mounted
         self.user = login_user(fs.configuration)
         self.users = owners.users(self.user, options.uid)
