@@ -346,3 +346,34 @@ async def test_blocks_of_released_versions_are_adopted(tmp_path: Path, sample: P
         with pytest.raises(DataLoss):
             await read(block_id)
     blocks.close()
+
+
+async def test_a_file_is_not_written_through_from_a_damaged_block(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The worker takes its bytes from the client's unfinished block, which has no stored checksums yet."""
+    worker = await workers.add(has_block=False)
+    monkeypatch.setattr(worker.blocks, "is_unfinished_in_memory", lambda block_id: True)
+    block = await LocalBlockWriter.open(
+        worker.channel, A, tier=0, medium="", pin=False, space=Space(100), limits=LIMITS, count=lambda _: None
+    )
+    await block.write(memoryview(CONTENT))
+    flip(next(worker.folder.glob(".tmp_blocks/*/*")), 7)
+    command = ufs_file_command(ufs_path=f"{worker.ufs}/new", mount_id=MOUNT_ID, owner="", group="", mode=0o644)
+    file = await RemoteWriter.open(worker.channel, command, LIMITS)
+    with pytest.raises(Unavailable, match=f"block {A} were damaged"):
+        await file.copy(memoryview(CONTENT), A, 0)
+    block.cancel()
+    assert not (worker.ufs / "new").exists()
+
+
+async def test_a_block_that_is_cached_again_has_its_new_checksums(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Those of large blocks stay in memory, and the old ones may have been the reason for its deletion."""
+    monkeypatch.setattr("pyalluxio.worker.disk.blocks.REMEMBERED_LENGTHS", range(1 << 30))
+    worker = await workers.add()
+    assert await worker.read_block(A, 0, 10) == CONTENT[:10]
+    await worker.blocks.remove(A)
+    await worker.write_block(A, CONTENT[::-1])
+    assert await worker.read_block(A, 0, 10) == CONTENT[::-1][:10]
