@@ -15,6 +15,8 @@ import fsspec
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import MountPoint
+from pyalluxio.client.read.direct_storage import Mount
 from pyalluxio.errors import NotFound, OutOfRange, Unavailable
 from pyalluxio.fuse import links
 from tests.e2e import cluster as clusters
@@ -160,3 +162,9 @@ def test_a_reader_of_the_cluster_imports_no_library_of_a_storage(place: Place) -
         "print(sorted({'botocore', 'obstore'} & sys.modules.keys()))"
     )
     assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60) == "[]\n"
+
+
+def test_secrets_that_an_older_master_shows_are_not_saved() -> None:
+    address = {"alluxio.underfs.s3.endpoint": "http://127.0.0.1:1"}
+    point = MountPoint("/m", "s3://b/", "s3", -1, -1, False, False, 1, address | {"fs.s3a.encryption.key": "secret"})
+    assert Mount.of(point).options == address

@@ -1,7 +1,7 @@
 """The namespace as the under storages alone show it, to a client with credentials of its own.
 
 The mount table says where a path is. It is saved in the user's cache folder, with the cluster's defaults, for programs
-that start while no master answers. Masters send neither with any secret.
+that start while no master answers. Older and official masters mask fewer secrets, so all are masked again here.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import msgspec
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import BlockInfo, FileInfo, MountPoint
+from pyalluxio.conf.masked import masked, shown_option
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -53,8 +54,9 @@ class Mount(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, point: MountPoint) -> Mount:
-        usable = {name: value for name, value in point.properties.items() if _is_usable(name, value)}
-        return cls(point.ufs_uri, usable, point.is_shared)
+        options = {name: shown_option(name, value) for name, value in point.properties.items()}
+        usable = {name: value for name, value in options.items() if _is_usable(name, value)}
+        return cls(masked(point.ufs_uri), usable, point.is_shared)
 
 
 class Saved(msgspec.Struct):

@@ -24,6 +24,7 @@ from pyalluxio.client.masters.presence import MastersAway, Presence
 from pyalluxio.client.read import direct_storage
 from pyalluxio.client.read.direct_storage import DirectStorage, Mount
 from pyalluxio.client.read.fallback_sources import FallbackSources
+from pyalluxio.conf.masked import shown
 from pyalluxio.errors import FileDoesNotExist, Unavailable
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ class Fallback:
     async def serve(self, context: Context, configuration: Configuration, advice: Advice | None) -> None:
         """Take over the lookups and the readers of a client, until it is closed; `advice` is saved."""
         if advice is not None:
-            chosen = [each for each in advice.cluster if each[2] != "DEFAULT"]
+            chosen = [(key, shown(key, value), source) for key, value, source in advice.cluster if source != "DEFAULT"]
             self._storage.saved = replace(self._storage.saved, cluster_defaults=chosen, path_defaults=advice.paths)
         self._context, self._storage.configuration = context, configuration
         context.lookups = context.shared(lambda _: self)
