@@ -5,6 +5,8 @@ from __future__ import annotations
 import pickle
 import re
 import shlex
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,8 +15,10 @@ import fsspec
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import MountPoint
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.fsspec import cache_s3
+from pyalluxio.fsspec.bucket_mounts import BucketMounts
 from pyalluxio.fuse import links
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted, proxy
@@ -285,3 +289,32 @@ def test_fsspec_serves_s3_urls_from_the_cluster(cluster: Cluster, fs: FileSystem
     assert pickle.loads(sent).cat(f"{top}/2024/a.csv") == b"n\n1\n"
     with cache_s3(properties=cluster.client, only_mounted=True), pytest.raises(InvalidArgument, match="no mount"):
         fsspec.filesystem("s3", endpoint_url="http://127.0.0.1:1").ls(top)  # the same name at another service
+
+
+def test_a_bucket_of_another_service_is_not_taken_for_the_mounted_one(
+    cluster: Cluster, bucket: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A program for a test service would read and write the production bucket of that name."""
+    at_amazon = MountPoint("/data", "s3://data/", "s3", -1, -1, False, False, 1)
+    assert BucketMounts([at_amazon], "http://127.0.0.1:1", "").find("data/key") is None
+    assert BucketMounts([at_amazon], "http://127.0.0.1:1", "localhost:1").find("data/key") is not None
+    monkeypatch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+    with cache_s3(properties=cluster.client, only_mounted=True), pytest.raises(InvalidArgument, match="no mount"):
+        fsspec.filesystem("s3").ls(bucket)
+
+
+@pytest.mark.parametrize("imports", ["import pandas", "pass"])
+@pytest.mark.full
+def test_pandas_needs_no_options_for_parquet(
+    cluster: Cluster, fs: FileSystem, line: OddService, bucket: str, imports: str
+) -> None:
+    """It would use PyArrow's client, and bypass the cache without a word."""
+    program = (
+        f"{imports}; import pyalluxio.fsspec; pyalluxio.fsspec.cache_s3(properties={cluster.client});"
+        f"import pandas; url = 's3://{bucket}/t.parquet'; pandas.DataFrame({{'n': [7]}}).to_parquet(url);"
+        "print(pandas.read_parquet(url).n[0])"
+    )
+    keys = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
+    variables = clusters.environment({}) | keys | {"AWS_ENDPOINT_URL": line.endpoint, "AWS_REGION": "us-east-1"}
+    assert subprocess.check_output([sys.executable, "-c", program], env=variables, text=True, timeout=120) == "7\n"
+    assert fs.get_status(f"/{bucket}/t.parquet").in_alluxio_percentage == 100

@@ -20,7 +20,7 @@ from pyalluxio.wire.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
-    from pyalluxio.client.masters.master_client import MasterClient
+    from pyalluxio.client.masters.master_client import Advice, MasterClient
     from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
     from pyalluxio.client.settings import Settings
@@ -59,6 +59,7 @@ class Lookups(Protocol):
     async def check_access(self, path: str, options: Any) -> None: ...
     async def file_path(self, file_id: int) -> str: ...
     async def workers(self) -> list[WorkerInfo]: ...
+    async def advice(self, *, cluster: bool, paths: bool) -> Advice: ...
     async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]: ...
     def list_status(
         self, path: str, options: Any, unanswered: Callable[[str], None] | None = None

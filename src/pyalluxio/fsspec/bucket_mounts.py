@@ -9,6 +9,8 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import MountPoint
 from pyalluxio.fsspec.details import Details
 
+ENDPOINT = "alluxio.underfs.s3.endpoint"
+
 
 class Mounted(NamedTuple):
     """The `path` of a key, below the mount `point` of the key `prefix`; `others` are mount points below that one."""
@@ -49,15 +51,16 @@ class BucketMounts:
     """The mounts of S3 buckets.
 
     endpoint  the service that the program means, "" if it names none. A bucket of another one only has the same name.
+    default   the service of mounts that name none; "": Amazon's
     """
 
-    def __init__(self, table: Iterable[MountPoint], endpoint: str) -> None:
+    def __init__(self, table: Iterable[MountPoint], endpoint: str, default: str) -> None:
         points = list(table)
         self._by_bucket: dict[str, list[Mounted]] = {}
         for point in points:
             scheme, _, prefix = point.ufs_uri.rstrip("/").partition("://")
-            own = point.properties.get("alluxio.underfs.s3.endpoint", "")
-            if scheme.lower() in ("s3", "s3a") and not (own and endpoint and _host(own) != _host(endpoint)):
+            own = point.properties.get(ENDPOINT) or default or "s3.amazonaws.com"
+            if scheme.lower() in ("s3", "s3a") and not (endpoint and _host(own) != _host(endpoint)):
                 others = tuple(other.path for other in points if paths.is_below(other.path, point.path))
                 mounted = Mounted(point.path, point.path, prefix, others)
                 self._by_bucket.setdefault(prefix.partition("/")[0], []).append(mounted)

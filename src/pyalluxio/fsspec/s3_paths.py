@@ -28,9 +28,10 @@ from fsspec.spec import make_instance
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, IsDirectory, NotDirectory, NotFound
 from pyalluxio.fsspec import s3_options
-from pyalluxio.fsspec.bucket_mounts import BucketMounts, Mounted
+from pyalluxio.fsspec.bucket_mounts import ENDPOINT, BucketMounts, Mounted
 from pyalluxio.fsspec.details import Details
 from pyalluxio.fsspec.file_system import CHUNK_BYTES, AlluxioFileSystem
+from pyalluxio.fsspec.pandas_parquet import Redirection
 from pyalluxio.ufs import attributes, fingerprint
 
 log = logging.getLogger(__name__)
@@ -67,6 +68,7 @@ def cache_s3(target: str = "", *, properties: Mapping[str, str] | None = None, o
     for protocol in PROTOCOLS:
         _BEFORE.setdefault(protocol, _REGISTRY.get(protocol))
         fsspec.register_implementation(protocol, CachedS3FileSystem, clobber=True)
+    _PARQUET.begin()
     return CachedS3FileSystem.default
 
 
@@ -79,6 +81,17 @@ def uncache_s3() -> None:
         else:
             _REGISTRY[protocol] = before
     CachedS3FileSystem.clear_instance_cache()
+
+
+def _is_cached(url: str) -> bool:
+    """Return whether a URL is the cluster's business now; the others must keep working without s3fs."""
+    protocol, _, key = url.partition("://")
+    if not key or _REGISTRY.get(protocol) is not CachedS3FileSystem:
+        return False
+    return CachedS3FileSystem.default.only_mounted or fsspec.filesystem(protocol)._mounted_now(url) is not None
+
+
+_PARQUET = Redirection(_is_cached)
 
 
 class _Cluster(AlluxioFileSystem):
@@ -113,6 +126,7 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
         self._why_direct = s3_options.why_direct(options)
         self._mounts: BucketMounts | None = None
         self._mounts_until_s = 0.0
+        self._of_site: str | None = None  # the masters' address of S3
         self._direct_of: tuple[int, Any] = 0, None  # with the id of the process that made it
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -131,12 +145,18 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _table(self) -> BucketMounts:
         if self._mounts is None or time.monotonic() > self._mounts_until_s:
             self._mounts_until_s = time.monotonic() + MOUNTS_VALID_S  # concurrent calls use the old one
+            of_variables = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL", "")
+            endpoint = s3_options.endpoint_of(self._options) or of_variables
             try:
-                table = await (await self._cluster.client()).mount_table(check_ufs=False)
+                client = await self._cluster.client()
+                table = await client.mount_table(check_ufs=False)
+                if endpoint and self._of_site is None:
+                    advice = await client.context.lookups.advice(cluster=True, paths=False)
+                    self._of_site = next((value for name, value, _ in advice.cluster if name == ENDPOINT), "")
             except BaseException:
                 self._mounts_until_s = 0.0
                 raise
-            self._mounts = BucketMounts(table.values(), s3_options.endpoint_of(self._options))
+            self._mounts = BucketMounts(table.values(), endpoint, self._of_site or of_variables)
         return self._mounts
 
     async def _mounted(self, path: str) -> Mounted | None:
@@ -151,7 +171,7 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def _direct(self, path: str) -> Any:
         """Return the file system that `s3://` had before. Raises InvalidArgument, ImportError."""
-        why = self._why_direct or "no mount of the cluster has it"
+        why = self._why_direct or "no mount of the cluster has it at this service"
         if self._wanted.only_mounted:
             raise InvalidArgument(f"s3://{path} cannot be cached: {why}. Mount it, or leave out only_mounted.")
         if self._direct_of[0] != os.getpid():
