@@ -90,6 +90,7 @@ def upload(client: Any, bucket: str, key: str, **options: Any) -> None:
     client.complete_multipart_upload(**at, MultipartUpload={"Parts": parts})
 
 
+@pytest.mark.full
 def test_the_documented_command_serves_a_bucket_by_its_name(cluster: Cluster, endpoint: Proxy, s3: S3Server) -> None:
     """A team changes only its endpoint; and when it removes the cluster, the bucket has exactly what it wrote."""
     name = "logs.example.org"
