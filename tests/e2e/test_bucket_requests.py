@@ -221,6 +221,7 @@ def test_the_files_own_bytes_are_no_conflict(front: Front) -> None:
     assert front.stored() == ["f"]
 
 
+@pytest.mark.full
 def test_files_can_be_changed_while_their_put_hangs(front: Front) -> None:
     """Writers must not wait for a silent bucket, and its late objects must not bring back what they have changed."""
     fs, top, is_back = front.fs, f"/{front.name}", threading.Event()

@@ -189,8 +189,9 @@ def test_an_overwrite_that_the_bucket_interrupts_is_completed() -> None:
     assert cluster.bucket.content(key_of("/b/0")) is None
 
 
-def test_the_known_return_of_a_deleted_file_is_still_there() -> None:
-    """Once the product deletes this object, the runs must stop excusing it: remove `UNCONFIRMED_OBJECT`."""
+@pytest.mark.parametrize("is_predictable", [True, False])
+def test_a_file_that_is_deleted_while_its_put_is_unconfirmed(is_predictable: bool) -> None:
+    """It must not return with the bucket. Without a predicted hash it does: that limit is `UNCONFIRMED_OBJECT`."""
 
     async def write_and_delete(admin: Client) -> None:
         await admin.write_whole("/b/1", "ASYNC_THROUGH")
@@ -199,5 +200,7 @@ def test_the_known_return_of_a_deleted_file_is_still_there() -> None:
         await admin.delete("/b/1")
 
     cluster = _LostReply("/b/1", write_and_delete)
+    cluster.bucket.has_predictable_hashes = is_predictable
     cluster.run()
-    assert cluster.known_faults == {UNCONFIRMED_OBJECT}
+    assert cluster.known_faults == (set() if is_predictable else {UNCONFIRMED_OBJECT})
+    assert (cluster.bucket.content(key_of("/b/1")) is None) == is_predictable
