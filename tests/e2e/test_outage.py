@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
 MARK = StorageUnavailable.MARK
 KEYS = ("listed/cached", "listed/cold", "unlisted/f", "unlisted/below/f")
-ALWAYS_ASK = {"alluxio.user.file.metadata.sync.interval": "0"}
+ALWAYS_ASK = {"alluxio.underfs.metadata.max.age": "0"}
 
 
 class Outage:
@@ -87,6 +87,8 @@ def setting(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[
         ("expired", s3_error(400, "ExpiredToken")),
         ("denied", s3_error(403, "AccessDenied")),
         ("deleted", s3_error(404, "NoSuchBucket")),
+        ("unrouted", Answer(404, b"default backend - 404")),  # a load balancer that has lost the service
+        ("page", Answer(200, b"<html><body>Down for maintenance</body></html>", {"Content-Type": "text/html"})),
         pytest.param("silent", None, marks=pytest.mark.full),
     ],
 )

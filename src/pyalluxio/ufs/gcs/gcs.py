@@ -13,7 +13,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsAccessDenied
 from pyalluxio.ufs.gcs.requests import GcsRequests
 from pyalluxio.ufs.interface import UnsortedListing
-from pyalluxio.ufs.objects.object_errors import NotOffered, Place
+from pyalluxio.ufs.objects.object_errors import NotOffered, Place, listed
 from pyalluxio.ufs.objects.objects import Page, Permissions
 from pyalluxio.ufs.objects.obstore_objects import (
     PAGE_KEYS,
@@ -72,9 +72,10 @@ class GcsObjects(ObstoreObjects):
         token = ""
         while True:
             try:
-                page, token = await self._keys.page(
+                request = self._keys.page(
                     prefix, delimited=delimited, page_max=PAGE_KEYS, after=token, start_after=after
                 )
+                page, token = await listed(request, self._place)
             except (NotOffered, UfsAccessDenied) as error:
                 async for _ in self.pages(prefix, page_max=1):  # raises if obstore is refused, too
                     break

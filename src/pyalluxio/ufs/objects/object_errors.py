@@ -7,6 +7,8 @@ store's error code is used, and its message if the code is unknown here.
 from __future__ import annotations
 
 import re
+from collections.abc import Awaitable
+from typing import TypeVar
 
 from msgspec import Struct
 
@@ -21,6 +23,8 @@ from pyalluxio.errors import (
     UfsError,
     UfsFileDoesNotExist,
 )
+
+T = TypeVar("T")
 
 _CODE = re.compile(r"<Code>(\w+)</Code>")
 _MESSAGE = re.compile(r"<Message>([^<]*)</Message>")
@@ -128,6 +132,22 @@ def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
             return InvalidArgument(f"{what} is too large for {at}.")
     kind = NotOffered if code in _NOT_OFFERED else UfsError
     return kind(f"{at} failed at {what}: {code}{f' ({message})' if message else ''}.")
+
+
+async def listed(request: Awaitable[T], place: Place) -> T:
+    """Return the reply to a request for a listing. A prefix without objects has an empty one, so 404 is a failure."""
+    try:
+        return await request
+    except UfsFileDoesNotExist:
+        raise foreign_reply(place, "a listing with 404") from None
+
+
+def foreign_reply(place: Place, what: str) -> UfsError:
+    """Return the error for a reply that the service would not give, and a load balancer without the service does."""
+    return UfsError(
+        f"{place.service} at {shown_address(place.address)} answers {what}: check that it runs behind that address, "
+        f"that it has the bucket {place.bucket}, and {place.endpoint_key}."
+    )
 
 
 def code_of(error: BaseException) -> str:

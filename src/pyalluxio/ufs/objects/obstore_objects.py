@@ -34,7 +34,7 @@ from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, war
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import Md5Check
-from pyalluxio.ufs.objects.object_errors import Place, translated
+from pyalluxio.ufs.objects.object_errors import Place, listed, translated
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
@@ -159,7 +159,8 @@ class ObstoreObjects(Objects):
         after, is_first = "", True
         while after or is_first:
             try:
-                page, after = await self._unusual_keys.page(prefix, delimited=delimited, page_max=page_max, after=after)
+                request = self._unusual_keys.page(prefix, delimited=delimited, page_max=page_max, after=after)
+                page, after = await listed(request, self._place)
             except AlluxioError as error:
                 if not is_first:
                     raise
@@ -183,7 +184,8 @@ class ObstoreObjects(Objects):
         after, is_empty = "", True
         while self._unusual_keys is not None:
             try:
-                page, after = await self._unusual_keys.page(prefix, delimited=True, page_max=PAGE_KEYS, after=after)
+                request = self._unusual_keys.page(prefix, delimited=True, page_max=PAGE_KEYS, after=after)
+                page, after = await listed(request, self._place)
             except AlluxioError as error:
                 if after:
                     raise
@@ -202,16 +204,16 @@ class ObstoreObjects(Objects):
         directory = prefix.rstrip("/")
         if delimited:
             listing = obstore.list_with_delimiter_async(await self._store(), directory or None)
-            listed = await self._call(listing, prefix)
-            objects = await self._with_slashes(listed["objects"], directory)
+            reply = await listed(self._call(listing, prefix), self._place)
+            objects = await self._with_slashes(reply["objects"], directory)
             below = [found.key for found in objects if found.key.endswith("/") and found.key != prefix]
             files = [found for found in objects if found.key not in below]
-            yield Page(files, sorted({*below, *(f"{path}/" for path in listed["common_prefixes"])}))
+            yield Page(files, sorted({*below, *(f"{path}/" for path in reply["common_prefixes"])}))
             return
         stream = obstore.list(await self._store(), directory or None, chunk_size=page_max)
         while True:
             try:
-                found = await self._call(anext(stream), prefix)
+                found = await listed(self._call(anext(stream), prefix), self._place)
             except StopAsyncIteration:
                 return
             if page_max == 1:  # only to check whether there is any object

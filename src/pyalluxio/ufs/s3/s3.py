@@ -18,11 +18,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
-from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, translated
+from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
 from pyalluxio.ufs.s3.attributes import arguments_of, of_reply
@@ -184,7 +184,10 @@ class S3Objects(ObstoreObjects):
         if after:
             arguments["Marker" if is_v1 else "StartAfter"] = after
         while True:
-            found = await self.ask("list_objects" if is_v1 else "list_objects_v2", prefix, **arguments)
+            request = self.ask("list_objects" if is_v1 else "list_objects_v2", prefix, **arguments)
+            found = await listed(request, self._place)
+            if found.keys() <= {"ResponseMetadata"}:  # botocore takes any XML, also a web page, for an empty listing
+                raise foreign_reply(self._place, "a listing with another document")
             objects = found.get(PARSED) or [_listed(item) for item in found.get("Contents", ())]
             prefixes = [item["Prefix"] for item in found.get("CommonPrefixes", ())]
             # A page of one object only shows whether a directory exists.
@@ -426,6 +429,8 @@ def _listed(item: Any) -> Stored:
 
 
 def _headed(key: str, reply: Any) -> Stored:
+    if "ContentLength" not in reply:
+        raise UfsError(f"The reply to a HEAD of {key} has no length: check that the endpoint is an S3 service.")
     # Like obstore, this accepts a reply without a time.
     item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": reply["ContentLength"]}
     return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply))
