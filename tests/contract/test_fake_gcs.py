@@ -14,6 +14,7 @@ from tests.gcs_server import GcsServer, gcs_server
 
 from pyalluxio import ufs
 from pyalluxio.ufs import Ufs
+from pyalluxio.ufs.interface import UnsortedListing
 
 pytestmark = pytest.mark.gcs
 
@@ -45,6 +46,12 @@ class TestFakeGcsUfs(test_ufs.UfsContract):
         store = ufs.open(root, options)
         yield store
         await store.close()
+
+    async def test_tree_is_in_key_order_from_any_position(self, store: Ufs, root: str) -> None:
+        """This emulator ignores `start-after`. That is noticed, and its folders are then listed one by one."""
+        with pytest.raises(UnsortedListing):
+            await super().test_tree_is_in_key_order_from_any_position(store, root)
+        await super().test_tree_is_in_key_order_from_any_position(store, root)
 
 
 async def test_folders_of_alluxio(gcs: GcsServer, options: dict[str, str]) -> None:
