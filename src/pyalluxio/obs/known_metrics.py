@@ -173,7 +173,7 @@ METRICS = (
     Metric("Master.RevalidationChecks", COUNTER, MASTER, "paths that were checked because of their maximum age"),
     Metric("Master.RevalidationListings", COUNTER, MASTER, "listings, or pages of them, that calls had to wait for"),
     Metric("Master.RevalidationAheadPages", COUNTER, MASTER, "pages of busy trees that were listed ahead of time"),
-    Metric("Master.RevalidationBusyTrees", GAUGE, MASTER, "trees that are listed ahead of time"),
+    Metric("Master.RevalidationBusyTrees", GAUGE, LEADER, "trees that are listed ahead of time"),
     Metric("Master.RevalidationsShared", COUNTER, MASTER, "calls that used the check or listing of another call"),
     Metric("Master.RevalidationChanges", COUNTER, MASTER, "paths that revalidations added, replaced or deleted"),
     Metric("Master.RevalidationFailures", COUNTER, MASTER, "revalidations that the under storage did not answer"),
