@@ -128,6 +128,16 @@ def test_markers_come_and_go_as_the_client_says(front: Front) -> None:
     assert front.stored() == proxy.keys_of(s3, name) == ["after/", "before/", "outside/"]
 
 
+def test_a_marker_that_another_program_deleted_is_stored_again(front: Front) -> None:
+    """The master's record of the first PUT must not acknowledge the second one."""
+    s3, name = front.s3, front.name
+    for key in ("folder/", "folder/f"):
+        s3.put_object(Bucket=name, Key=key, Body=b"")
+    front.service.client.delete_object(Bucket=name, Key="folder/")
+    s3.put_object(Bucket=name, Key="folder/", Body=b"")
+    assert front.stored() == ["folder/", "folder/f"]
+
+
 def test_an_emptied_folder_of_a_file_system_survives_a_sync(front: Front) -> None:
     """`rm dir/*` followed by a write into `dir` would fail, and so would a write after one that was given up."""
     fs, top = front.fs, f"/{front.name}"

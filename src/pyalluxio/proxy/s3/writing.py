@@ -22,6 +22,7 @@ from pyalluxio.proxy.s3.attributes import ETAG, FOLDER, WRITTEN
 from pyalluxio.proxy.s3.request import Request
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.attributes import of_object
+from pyalluxio.ufs.registry import is_bucket
 
 log = logging.getLogger(__name__)
 
@@ -207,7 +208,8 @@ async def write_folder(request: Request, xattr: Mapping[str, bytes]) -> None:
                 raise Refusal("ObjectParentIsFile", f'"{path}" is a file, and cannot be a folder, too.') from None
             if only_new and found.xattr.get(FOLDER) == WRITTEN:
                 raise conditions.failure(attributes.ETAG_OF_NOTHING) from None
-            if found.xattr.get(FOLDER) != WRITTEN:  # a bucket may only have keys below it
+            # A bucket may only have keys below it, also because another program has deleted the marker.
+            if found.xattr.get(FOLDER) != WRITTEN or is_bucket(found.ufs_path):
                 write_type = request.settings.write_type
                 await fs.create_directory(
                     path, write_type=write_type, xattr=attributes.filled(xattr), allow_exists=True
