@@ -168,15 +168,30 @@ def test_an_upload_is_completed_on_a_condition(setting: Setting) -> None:
     old = s3.put_object(**key, Body=b"old")["ETag"]
     upload = {**key, "UploadId": s3.create_multipart_upload(**key)["UploadId"]}
     parts = {"Parts": [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=data)["ETag"]}]}
-    setting.overtake("parts/object", b"theirs")
+    setting.service.put(setting.bucket, "parts/object", b"theirs")
     for condition in ({"IfMatch": old}, {"IfNoneMatch": "*"}):
         with refused("PreconditionFailed"):
             s3.complete_multipart_upload(**upload, MultipartUpload=parts, **condition)
     s3.complete_multipart_upload(**upload, MultipartUpload=parts, IfMatch=s3.head_object(**key)["ETag"])
     assert setting.read("parts/object") == data
-    # The endpoint's ETag is that of one part, and the bucket's the MD5.
     s3.put_object(**key, Body=b"new", IfMatch=setting.service.client.head_object(**key)["ETag"])
     assert [name for name in setting.service.keys(setting.bucket) if ".alluxio" in name] == []
+
+
+@pytest.mark.parametrize("lengths", [[100], [5 << 20, 100]], ids=["one part", "two parts"])
+def test_an_upload_has_the_same_etag_in_the_bucket(setting: Setting, lengths: list[int]) -> None:
+    """A program keeps the ETag, and later reads the bucket with `If-Match`. Only a new key has a head start."""
+    s3, key = setting.s3, {"Bucket": setting.bucket, "Key": f"etag/{len(lengths)}"}
+    for _ in ("new", "replaced"):
+        upload = {**key, "UploadId": s3.create_multipart_upload(**key)["UploadId"]}
+        pieces = [os.urandom(length) for length in lengths]
+        parts = [
+            {"PartNumber": number, "ETag": s3.upload_part(**upload, PartNumber=number, Body=piece)["ETag"]}
+            for number, piece in enumerate(pieces, start=1)
+        ]
+        etag = s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})["ETag"]
+        assert setting.service.client.get_object(**key, IfMatch=etag)["Body"].read() == b"".join(pieces)
+    assert setting.service.unfinished_uploads(setting.bucket) == []
 
 
 def test_a_lost_reply_is_not_a_lost_race(setting: Setting) -> None:

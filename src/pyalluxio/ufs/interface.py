@@ -184,6 +184,9 @@ class UfsWriter(ABC):
     async def write(self, data: bytes | memoryview) -> None:
         """Append; the caller may reuse `data` after the call."""
 
+    def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
+        """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
+
     async def expected_hash(self) -> str | None:
         """Return the content hash that `close` will probably return, or None. Nothing more may be written."""
         return None

@@ -35,6 +35,8 @@ _MD5 = re.compile(r"[0-9a-f]{32}")
 
 ABORT_WAIT_S = 10.0
 LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which halves the memory
+PART_BYTES_MIN = 5 * MIB  # of all parts but the last
+CHOSEN_PART_BYTES_MAX = 128 * MIB  # a writer's own parts are buffered, too, and the last two delay its end
 
 COPIED_PARTS_AT_ONCE = 8
 # A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
@@ -179,6 +181,16 @@ class S3Writer(UfsWriter):
         self._buffer = UploadBuffer()
         self._upload_id: str | None = None
         self._parts: list[asyncio.Task[str]] = []
+        self._needs_parts = False
+
+    def use_parts(self, part_bytes: int) -> None:
+        if part_bytes <= CHOSEN_PART_BYTES_MAX:
+            self._cut, self._needs_parts = Cut(max(part_bytes, PART_BYTES_MIN)), True
+
+    @property
+    def _is_whole(self) -> bool:
+        """Whether one request stores all that was written."""
+        return self._upload_id is None and not (self._needs_parts and self._buffer.length)
 
     async def write(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
@@ -230,13 +242,14 @@ class S3Writer(UfsWriter):
 
     async def expected_hash(self) -> str | None:
         """Return Amazon's ETag for this content; it is wrong in a bucket that encrypts with KMS."""
-        return await self._buffer.md5() if self._upload_id is None else hash_of_parts(await self._all_parts())
+        return await self._buffer.md5() if self._is_whole else hash_of_parts(await self._all_parts())
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
-        if self._upload_id is None:
+        if self._is_whole:
             async with self._buffer.loaded() as data:
                 return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
         tags = await self._all_parts()
+        assert self._upload_id is not None, "the first part has begun it"
         content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags, condition)
         self._upload_id = None
         return content_hash

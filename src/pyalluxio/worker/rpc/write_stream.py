@@ -28,7 +28,7 @@ from pyalluxio.worker.rpc.overflow import CommitInUfs, OverflowedBlock, share_ex
 from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.receiving import Target, receive_block
 from pyalluxio.worker.rpc.stream_calls import check_block_id
-from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block
+from pyalluxio.worker.ufs.head_starts import HeadStarts, append_block, part_bytes_of
 from pyalluxio.worker.ufs.publishing import AskMaster, Publisher, target_of
 from pyalluxio.worker.ufs.ufs_file import UfsFile
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -138,6 +138,7 @@ class WriteStreams:
         async with self.opened(request.command) as target:
             assert isinstance(target, UfsFile)
             target.length_bytes = request.length
+            target.part_bytes = part_bytes_of(self._blocks, request.blockIds)
             stored_count = await self.head_starts.hand_over(request.headStart, request.blockIds, target)
             for block_id in request.blockIds[stored_count:]:
                 await append_block(self._blocks, block_id, target.write)

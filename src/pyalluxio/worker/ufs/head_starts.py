@@ -48,6 +48,15 @@ async def append_block(blocks: LocalBlocks, block_id: int, write: Callable[[memo
         reader.close()
 
 
+def part_bytes_of(blocks: LocalBlocks, block_ids: Sequence[int]) -> int | None:
+    """Return the size of the client's parts, by the first block of its upload: only a very large part has several.
+
+    With the same parts, a bucket gives the object the ETag that the client gets from the S3 endpoint.
+    """
+    first = blocks.store.committed(BlockId(block_ids[0])) if block_ids else None
+    return None if first is None else first.length_bytes
+
+
 class _HeadStart:
     """One upload. Its task owns the writer, and aborts it unless it was handed over."""
 
@@ -215,6 +224,8 @@ class HeadStarts:
         if unfinished and writer.is_beside:
             await _abort(writer, start.path)
             raise FailedPrecondition("It would wait in its own folder, where no one removes it after a crash.")
+        if (part_bytes := part_bytes_of(self._blocks, start.waiting[1])) is not None:
+            writer.use_parts(part_bytes)
         return writer
 
     async def _write(self, start: _HeadStart, block_ids: Sequence[int]) -> None:

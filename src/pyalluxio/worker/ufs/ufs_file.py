@@ -36,6 +36,7 @@ class UfsFile:
         self._writer: UfsWriter | None = None
         self.position = 0
         self.length_bytes: int | None = None  # of the whole file, if that is known before its first byte
+        self.part_bytes: int | None = None  # of the client's upload, if the file is made of one
 
     async def write(self, data: memoryview) -> None:
         self._source.close()
@@ -53,7 +54,10 @@ class UfsFile:
             await self._append(memoryview(piece))
 
     async def _create(self) -> UfsWriter:
-        return await self._mount.ufs.create(self._path, self._wanted())
+        writer = await self._mount.ufs.create(self._path, self._wanted())
+        if self.part_bytes is not None:
+            writer.use_parts(self.part_bytes)
+        return writer
 
     def _wanted(self) -> CreateOptions:
         options = self._options
