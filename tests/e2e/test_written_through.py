@@ -196,10 +196,22 @@ def test_an_upload_has_the_same_etag_in_the_bucket(setting: Setting, lengths: li
 
 def test_a_lost_reply_is_not_a_lost_race(setting: Setting) -> None:
     """The writer would make its commit a second time."""
-    lost = lambda request, answer: s3_error(503, "SlowDown")  # noqa: E731
+    lost = lambda request, answer: s3_error(500, "InternalError")  # noqa: E731
     setting.odd.change(lambda request: request.method == "PUT" and request.path.endswith("/once"), lost, times=1)
     setting.s3.put_object(Bucket=setting.bucket, Key="once", Body=b"1", IfNoneMatch="*")
     assert setting.read("once") == b"1"
+
+
+def test_a_throttled_writer_takes_no_equal_object_for_its_own(setting: Setting) -> None:
+    """Both writers would hold the lock that an empty object stands for."""
+
+    def throttle(request: Request) -> Answer:
+        setting.service.put(setting.bucket, "lock", b"")
+        return s3_error(503, "SlowDown")
+
+    setting.odd.serve(lambda request: request.method == "PUT" and request.path.endswith("/lock"), throttle, times=1)
+    with refused("PreconditionFailed"):
+        setting.s3.put_object(Bucket=setting.bucket, Key="lock", Body=b"", IfNoneMatch="*")
 
 
 def test_no_acknowledged_commit_is_lost(setting: Setting) -> None:

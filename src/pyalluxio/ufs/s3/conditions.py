@@ -25,6 +25,7 @@ from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
 from pyalluxio.ufs.objects.objects import Objects
+from pyalluxio.ufs.s3.connection import HARMLESS_ATTEMPTS
 
 log = logging.getLogger(__name__)
 
@@ -147,5 +148,7 @@ class ConditionalWrites:
 
 
 def _was_repeated(error: Exception) -> bool:
+    """Return whether botocore has made an earlier attempt that may have taken place."""
     response = getattr(error, "response", None)
-    return isinstance(response, dict) and bool(response.get("ResponseMetadata", {}).get("RetryAttempts"))
+    about = response.get("ResponseMetadata", {}) if isinstance(response, dict) else {}
+    return bool(about.get("RetryAttempts", 0) > about.get(HARMLESS_ATTEMPTS, 0))

@@ -25,6 +25,8 @@ from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, SMALL_BYTES
 from pyalluxio.ufs.s3 import listing as s3_listing
 from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
 
+HARMLESS_ATTEMPTS = "HarmlessAttempts"
+
 # obstore requests new credentials when the old ones are valid for at most this time.
 _RENEWED_BEFORE = timedelta(minutes=5)
 # botocore renews its own ten minutes before they expire, so the ones it returns are valid for at least as long.
@@ -101,7 +103,24 @@ def _client(settings: S3Settings, region: str) -> Any:
     for operation in ("ListObjects", "ListObjectsV2"):
         client.meta.events.register(f"before-parse.s3.{operation}", s3_listing.take_objects)
     client.meta.events.register_first("request-created.s3.PutObject", _send_small_body_at_once)
+    client.meta.events.register_first("needs-retry.s3", _count_harmless_attempts)
     return client
+
+
+def _count_harmless_attempts(response: Any, caught_exception: Any, request_dict: Any, **_: Any) -> None:
+    """Note in each reply how many earlier attempts certainly did nothing: they were throttled, or never sent."""
+    from botocore.exceptions import ConnectTimeoutError, EndpointConnectionError
+
+    context = request_dict["context"]
+    count = context.get(HARMLESS_ATTEMPTS, 0)
+    if response is None:
+        is_harmless = isinstance(caught_exception, (ConnectTimeoutError, EndpointConnectionError))
+    else:
+        http, parsed = response
+        parsed.setdefault("ResponseMetadata", {})[HARMLESS_ATTEMPTS] = count
+        is_slow_down = parsed.get("Error", {}).get("Code") == "SlowDown"
+        is_harmless = is_slow_down or http.status_code == HTTPStatus.TOO_MANY_REQUESTS
+    context[HARMLESS_ATTEMPTS] = count + is_harmless
 
 
 def _send_small_body_at_once(request: Any, **_: Any) -> None:
