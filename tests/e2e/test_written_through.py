@@ -214,6 +214,23 @@ def test_a_throttled_writer_takes_no_equal_object_for_its_own(setting: Setting) 
         setting.s3.put_object(Bucket=setting.bucket, Key="lock", Body=b"", IfNoneMatch="*")
 
 
+def test_a_rename_replaces_no_object_that_appears_meanwhile(setting: Setting) -> None:
+    """Programs for Hadoop commit by a rename, which must fail if the name is taken."""
+    top = f"/{setting.bucket}/renamed"
+    setting.fs.write_bytes(f"{top}/ours", b"ours", recursive=True)
+
+    def refuse(request: Request) -> Answer:  # the emulator ignores the conditions of a copy
+        setting.service.put(setting.bucket, "renamed/commit", b"theirs")
+        return s3_error(412, "PreconditionFailed") if "if-none-match" in request.headers else odd.forwarded(request)
+
+    odd = setting.odd
+    odd.serve(lambda request: request.method == "PUT" and request.path.endswith("renamed/commit"), refuse, times=1)
+    with pytest.raises(AlreadyExists):
+        setting.fs.rename(f"{top}/ours", f"{top}/commit")
+    setting.fs.rename(f"{top}/ours", f"{top}/next")
+    assert (setting.read("renamed/commit"), setting.read("renamed/next")) == (b"theirs", b"ours")
+
+
 def test_no_acknowledged_commit_is_lost(setting: Setting) -> None:
     """Three writers number their commits as those of a Delta table do, one of them directly in the bucket."""
     # The emulator compares and stores in two steps, so it gets one write at a time.

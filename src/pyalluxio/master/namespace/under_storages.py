@@ -299,7 +299,7 @@ class UnderStorages:
             elif step.if_stored is not None and source is not None:
                 condition = await _condition_of(ufs, step, source, is_repeated=is_repeated)
             elif step.is_target_free and source is not None and not source.is_directory:
-                await _check_free(ufs, step, source)
+                condition = await _check_free(ufs, step, source)
             await _move(ufs, step, fence, condition)
         except (
             ConditionFailed,
@@ -479,8 +479,10 @@ async def _is_nothing_to_rename(ufs: Ufs, step: steps.Rename, is_repeated: bool)
     return await ufs.status(step.new_ufs_path) is None  # an earlier leader may have renamed it
 
 
-async def _check_free(ufs: Ufs, step: steps.Rename, source: UfsStatus) -> None:
-    """Refuse to replace a file that the master does not know."""
+async def _check_free(ufs: Ufs, step: steps.Rename, source: UfsStatus) -> Condition | None:
+    """Refuse to replace a file that the master does not know; return the condition that lets a bucket do the same."""
+    if await ufs.status(step.new_ufs_path) is None:
+        return ABSENT if ufs.is_object_store else None
     if not await _is_free(ufs, step.new_ufs_path, step.ufs_path, source):
         if step.is_hidden:
             raise hidden_files.refusal(step.new_path, step.new_ufs_path)
@@ -488,6 +490,7 @@ async def _check_free(ufs: Ufs, step: steps.Rename, source: UfsStatus) -> None:
             f'"{step.path}" cannot be renamed to "{step.new_path}": its under storage has another file at '
             f"{step.new_ufs_path}, which is unknown here. Sync the metadata of that path first."
         )
+    return None
 
 
 async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
