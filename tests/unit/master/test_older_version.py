@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 
 import pytest
@@ -259,3 +260,23 @@ async def test_another_programs_file_is_kept() -> None:
         assert (await cluster.status("/d/f", load=messages.NEVER)).length == len(b"theirs")
         assert await disk.ufs.read(f"/data/.alluxio_conflicts/root/{file_id}-d__f.conflict", 0, 99) == NEW
     disk.check()
+
+
+@pytest.mark.parametrize("later_ms", [-1000, 1000], ids=["before the write", "after the write"])
+async def test_a_late_answer_of_the_storage_replaces_no_later_version(
+    later_ms: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The storage is asked what an overwrite replaces, and answers only after another program has stored its own."""
+    disk = Disk()
+    async with disk.master() as cluster:
+        await cluster.through_file("/d/f", OLD)
+        worker = await cluster.worker()
+        await cluster.heartbeat(worker)
+        disk.ufs.waiting["status"] = answers = asyncio.Event()
+        file_id = await replace_again(cluster, worker)
+        monkeypatch.setattr(disk.ufs, "_now_ms", lambda: cluster.clock.ms + later_ms)
+        await disk.ufs.put(STORED, b"theirs")
+        answers.set()
+        await settle()
+        await publish(cluster, worker, file_id)
+        assert await disk.ufs.read(STORED, 0, 99) == (b"theirs" if later_ms > 0 else NEW)
