@@ -29,7 +29,7 @@ from google_crc32c import extend
 from pyalluxio.errors import DataLoss, Unavailable
 
 PIECE_BYTES = 16 << 10
-SPAN_BYTES = 128 << 10
+SPAN_BYTES = 128 << 10  # workers and remote readers must agree on it
 # A large read is verified in steps of this size, each while its bytes are still in the processor's cache.
 STEP_BYTES = 256 << 10
 FOLDER = ".checksums"
@@ -57,6 +57,19 @@ class Mismatch(DataLoss):
 def crc32c(data: Bytes, before: int = 0) -> int:
     """Return the checksum of `data`, or of bytes with the checksum `before` followed by `data`."""
     return extend(before, data)  # type: ignore[no-any-return]
+
+
+def chunk_checksum(data: Bytes) -> int:
+    """Return the checksum with which a chunk travels to a reader.
+
+    It is that of the checksums of its spans, so a worker has it without reading the bytes again: see `of_chunk`.
+    """
+    view = memoryview(data)
+    return _of_spans([extend(0, view[start : start + SPAN_BYTES]) for start in range(0, len(view), SPAN_BYTES)])
+
+
+def _of_spans(values: list[int]) -> int:
+    return crc32c(struct.pack(f"<{len(values)}I", *values))
 
 
 def require_sent(sent: int, received: int, what: str) -> None:
@@ -100,6 +113,14 @@ class Checksums:
                 crc = 0
         if view:
             values[index] = extend(crc, view[start:])
+
+    def of_chunk(self, begin: int, data: Bytes) -> int:
+        """Return `chunk_checksum` of verified bytes from `begin` on, if possible from the stored checksums alone."""
+        end = begin + len(data)
+        if begin % SPAN_BYTES or (end % PIECE_BYTES and end != self.length_bytes):
+            return chunk_checksum(data)
+        ends = (min(start + SPAN_BYTES, end) for start in range(begin, end, SPAN_BYTES))
+        return _of_spans([self._values[(stop - 1) // PIECE_BYTES] for stop in ends])
 
     # --- verifying --------------------------------------------------------------------------------------------------
 

@@ -1,6 +1,7 @@
 """Encodes numbers and block data without message objects: a few header bytes before the data.
 
     ReadResponse  { chunk = 1 { data = 1 } }      0A <n> 0A <m> <m bytes>        n = 1 + size of varint m + m
+                  { …  chunkChecksum = 10002 }    the same, then 95 F1 04 <4 bytes>; only for a reader that asks for it
     WriteRequest  { chunk = 2 { data = 1 } }      12 <n> 0A <m> <m bytes>
     acknowledgement                               the first ReadRequest again, then 38 <varint offset_received>
 
@@ -15,11 +16,13 @@ from functools import lru_cache
 from pyalluxio.errors import RemoteProtocolError
 
 VARINT_BYTES_MAX = 10
+TRAILER_BYTES = 7
 
 _WRITE_CHUNK = 0x12
 _READ_CHUNK = 0x0A
 _DATA = 0x0A
 _OFFSET_RECEIVED = b"\x38"
+_CHUNK_CHECKSUM = b"\x95\xf1\x04"
 
 
 # --- numbers -------------------------------------------------------------------------------------------------------
@@ -61,14 +64,19 @@ def read_varint(data: bytes, at: int, bytes_max: int = VARINT_BYTES_MAX) -> tupl
 # --- block data ----------------------------------------------------------------------------------------------------
 
 
-def read_response(data: bytes) -> bytes:
+def read_response(data: bytes, trailer: bytes = b"") -> bytes:
     """Return a ReadResponse with `data`."""
-    return b"".join((_header(_READ_CHUNK, len(data)), data))
+    return b"".join((_header(_READ_CHUNK, len(data)), data, trailer))
 
 
 def read_response_header(length: int) -> bytes:
     """Return the bytes of a ReadResponse that come before `length` bytes of data."""
     return _header(_READ_CHUNK, length)
+
+
+def read_response_trailer(checksum: int) -> bytes:
+    """Return the bytes that add `chunkChecksum` to a ReadResponse."""
+    return _CHUNK_CHECKSUM + checksum.to_bytes(4, "little")
 
 
 def write_request(data: memoryview | bytes) -> bytes:
@@ -102,16 +110,25 @@ def data_of_read_response(frame: bytes) -> memoryview:
     return data
 
 
-def _data_of(payload: bytes, chunk: int) -> memoryview | None:
+def data_and_checksum(frame: bytes) -> tuple[memoryview, int | None]:
+    """Like `data_of_read_response`, with the checksum of the chunk; None if the worker has sent none."""
+    if frame[-TRAILER_BYTES:-4] == _CHUNK_CHECKSUM:  # the data may end like this, too
+        data = _data_of(frame, _READ_CHUNK, TRAILER_BYTES)
+        if data is not None:
+            return data, int.from_bytes(frame[-4:], "little")
+    return data_of_read_response(frame), None
+
+
+def _data_of(payload: bytes, chunk: int, trailer_bytes: int = 0) -> memoryview | None:
     if not payload or payload[0] != chunk:
         return None
-    outer = read_varint(payload, 1)
-    if outer is None or sum(outer) != len(payload) or outer[0] == 0 or payload[outer[1]] != _DATA:
+    outer, end = read_varint(payload, 1), len(payload) - trailer_bytes
+    if outer is None or sum(outer) != end or outer[0] == 0 or payload[outer[1]] != _DATA:
         return None
     inner = read_varint(payload, outer[1] + 1)
-    if inner is None or sum(inner) != len(payload):
+    if inner is None or sum(inner) != end:
         return None
-    return memoryview(payload)[inner[1] :]
+    return memoryview(payload)[inner[1] : end]
 
 
 def acknowledgement(first_request: bytes, offset_received: int) -> bytes:

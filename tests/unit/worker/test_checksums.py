@@ -9,13 +9,14 @@ import random
 import tarfile
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, closing
+from itertools import combinations
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, get_block
+from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, RemoteBlockReader, UfsBlock, get_block
 from pyalluxio.client.write.block_writer import (
     LocalBlockWriter,
     RemoteWriter,
@@ -29,10 +30,11 @@ from pyalluxio.client.write.block_writer import (
 from pyalluxio.errors import DataLoss, Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire import frames
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.channel import ChannelOptions, Stream
 from pyalluxio.wire.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
+from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import scrub
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
@@ -233,6 +235,59 @@ async def test_bytes_that_change_on_their_way_are_refused(
         await worker.unary("Cache", request)
     assert not worker.committed
     assert not (worker.ufs / "new").exists()
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_a_remote_reader_refuses_chunks_that_change_on_their_way(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch, is_lent: bool
+) -> None:
+    """The worker takes a chunk's checksum from the stored ones where it can, so all kinds of edges are tried."""
+    worker = await workers.add(is_lent=is_lent)
+    workers.persist()
+    stored = UfsBlock(workers.info.ufsPath, 0, len(CONTENT), MOUNT_ID, no_cache=True)
+    edges = [0, 5, PIECE_BYTES, SPAN_BYTES, 2 * SPAN_BYTES + PIECE_BYTES, 4 * SPAN_BYTES + 1, len(CONTENT)]
+    ranges = [ReadRange(A, begin, end - begin, chunk_bytes=2 * SPAN_BYTES) for begin, end in combinations(edges, 2)]
+    ranges.append(ReadRange(B, 7, 1000, stored))
+    small = [what for what in ranges if what.length <= SMALL_BLOCK_BYTES_MAX]
+
+    async def streamed(what: ReadRange) -> bytes:
+        reader, data = await RemoteBlockReader.open(worker.channel, what, 30), b""
+        while chunk := await reader.next_chunk():
+            data += chunk
+        await reader.close()
+        return data
+
+    for what in ranges:
+        assert await streamed(what) == CONTENT[what.offset :][: what.length]
+    for what in small:
+        assert await get_block(worker.channel, what, 30) == CONTENT[what.offset :][: what.length]
+
+    read, unary = Stream.read, worker.channel.unary
+
+    async def damaging_chunks(stream: Any) -> Any:
+        frame = await read(stream)
+        return frame[:-9] + bytes([frame[-9] ^ 1]) + frame[-8:] if isinstance(frame, bytes) else frame
+
+    async def damaging(rpc: Any, request: Any, timeout_s: float) -> Any:
+        response = await unary(rpc, request, timeout_s)
+        response.chunk.data = response.chunk.data[::-1]
+        return response
+
+    monkeypatch.setattr(Stream, "read", damaging_chunks)
+    monkeypatch.setattr(worker.channel, "unary", damaging)
+    for what in ranges:
+        with pytest.raises(Unavailable, match="damaged on their way"):
+            await streamed(what)
+    for what in small:
+        with pytest.raises(Unavailable, match="damaged on their way"):
+            await get_block(worker.channel, what, 30)
+
+
+def test_data_that_ends_like_a_checksum_is_data() -> None:
+    """Official and older workers send no checksum, whatever the reader asks for."""
+    summed = pb.ReadResponse(chunk=pb.Chunk(data=b"abc"), chunkChecksum=77).SerializeToString()
+    assert frames.data_and_checksum(summed) == (b"abc", 77)
+    assert frames.data_and_checksum(frames.read_response(summed)) == (summed, None)
 
 
 @pytest.mark.parametrize("is_official", [False, True])

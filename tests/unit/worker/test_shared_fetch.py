@@ -125,10 +125,10 @@ async def test_an_unreadable_copy_is_bypassed(bucket: Bucket, monkeypatch: pytes
     """The disk fails in the middle of a block; the rest comes from the bucket, from the same position."""
     response = ReadFile.response
 
-    async def until_broken(self: ReadFile, offset: int, length: int) -> bytes:
+    async def until_broken(self: ReadFile, offset: int, length: int, *, is_summed: bool) -> bytes:
         if offset >= 640:
             raise failed(OSError(errno.EIO, "Input/output error"), self.path)
-        return await response(self, offset, length)
+        return await response(self, offset, length, is_summed=is_summed)
 
     monkeypatch.setattr(ReadFile, "response", until_broken)
     bucket.answers.set()

@@ -3,6 +3,7 @@
 A remote stream: the first request names block, offset and length; the worker answers with chunks and waits once too
 many are not acknowledged; the client half-closes when it has enough, and the worker then ends the call with OK.
 When a block is read from its start through the under storage, the worker commits its cached copy before that OK.
+Our workers send a checksum with each chunk, and a chunk that fails it is not returned.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import Channel, Stream
-from pyalluxio.wire.checksums import Checksums, Mismatch, stored_checksums
+from pyalluxio.wire.checksums import Checksums, Mismatch, chunk_checksum, stored_checksums
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
@@ -91,6 +92,7 @@ class ReadRange:
             promote=self.promote,
             chunk_size=self.chunk_bytes,
             position_short=self.position_short,
+            wantsChunkChecksums=True,
             open_ufs_block_options=(
                 self.ufs.message() if self.ufs is not None else dataserver_protocol_pb2.OpenUfsBlockOptions()
             ),
@@ -101,14 +103,28 @@ async def get_block(channel: Channel, what: ReadRange, timeout_s: float) -> byte
     """Return a small range of a block with one call.
 
     Raises:   OutOfRange: the block is shorter.  Unimplemented: the worker is an official or an older one.
+              Unavailable: the bytes were damaged on their way.
     """
     try:
-        data: bytes = (await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)).chunk.data
+        response = await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)
     except Cancelled as error:  # the worker has stopped
         raise Unavailable(str(error)) from error
+    data: bytes = response.chunk.data
+    if response.HasField("chunkChecksum"):
+        _require_intact(what, what.offset, data, response.chunkChecksum)
     if len(data) != what.length:
         raise _ended_early(what, what.offset + len(data))
     return data
+
+
+def _require_intact(what: ReadRange, at: int, data: bytes | memoryview, checksum: int) -> None:
+    if chunk_checksum(data) != checksum:
+        message = (
+            f"Bytes {at} to {at + len(data)} of block {what.block_id} were damaged on their way from the worker. "
+            "If this recurs, check the network and the memory of both hosts."
+        )
+        log.warning("%s", message)  # the caller reads them again, and would hide it
+        raise Unavailable(message)
 
 
 def _ended_early(what: ReadRange, at: int) -> OutOfRange:
@@ -146,6 +162,7 @@ class RemoteBlockReader:
         """Return the next bytes, or None after the last; the buffer belongs to the caller.
 
         Raises:   OutOfRange: the worker ended before `length` bytes.  DeadlineExceeded: nothing came in time.
+                  Unavailable: the bytes were damaged on their way.
         """
         end = self._what.offset + self._what.length
         if self._received >= end:
@@ -153,7 +170,10 @@ class RemoteBlockReader:
         try:
             async with asyncio.timeout(self._timeout_s):
                 while (frame := await self._stream.read()) is not None:
-                    if data := frames.data_of_read_response(frame):  # an empty chunk is not the end of the block
+                    data, checksum = frames.data_and_checksum(frame)
+                    if checksum is not None:
+                        _require_intact(self._what, self._received, data, checksum)
+                    if data:  # an empty chunk is not the end of the block
                         break
         except AlluxioError as error:
             self.cancel()

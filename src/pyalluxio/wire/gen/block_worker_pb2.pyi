@@ -42,7 +42,7 @@ class Chunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short", "isForMending", "wantsChecksum")
+    __slots__ = ("block_id", "offset", "length", "promote", "chunk_size", "open_ufs_block_options", "offset_received", "position_short", "isForMending", "wantsChecksum", "wantsChunkChecksums")
     BLOCK_ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
@@ -53,6 +53,7 @@ class ReadRequest(_message.Message):
     POSITION_SHORT_FIELD_NUMBER: _ClassVar[int]
     ISFORMENDING_FIELD_NUMBER: _ClassVar[int]
     WANTSCHECKSUM_FIELD_NUMBER: _ClassVar[int]
+    WANTSCHUNKCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     block_id: int
     offset: int
     length: int
@@ -63,15 +64,18 @@ class ReadRequest(_message.Message):
     position_short: bool
     isForMending: bool
     wantsChecksum: bool
-    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ..., isForMending: _Optional[bool] = ..., wantsChecksum: _Optional[bool] = ...) -> None: ...
+    wantsChunkChecksums: bool
+    def __init__(self, block_id: _Optional[int] = ..., offset: _Optional[int] = ..., length: _Optional[int] = ..., promote: _Optional[bool] = ..., chunk_size: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., offset_received: _Optional[int] = ..., position_short: _Optional[bool] = ..., isForMending: _Optional[bool] = ..., wantsChecksum: _Optional[bool] = ..., wantsChunkChecksums: _Optional[bool] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
-    __slots__ = ("chunk", "crc32c")
+    __slots__ = ("chunk", "crc32c", "chunkChecksum")
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     CRC32C_FIELD_NUMBER: _ClassVar[int]
+    CHUNKCHECKSUM_FIELD_NUMBER: _ClassVar[int]
     chunk: Chunk
     crc32c: int
-    def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ...) -> None: ...
+    chunkChecksum: int
+    def __init__(self, chunk: _Optional[_Union[Chunk, _Mapping]] = ..., crc32c: _Optional[int] = ..., chunkChecksum: _Optional[int] = ...) -> None: ...
 
 class WriteRequestCommand(_message.Message):
     __slots__ = ("type", "id", "offset", "tier", "flush", "create_ufs_file_options", "create_ufs_block_options", "medium_type", "pin_on_create", "space_to_reserve", "fromBlock", "fileBytes", "crc32c")

@@ -11,8 +11,8 @@ from contextlib import closing
 from typing import TypeVar
 
 from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, Unavailable
-from pyalluxio.wire.checksums import Checksums, Mismatch
-from pyalluxio.wire.frames import read_response, read_response_header
+from pyalluxio.wire.checksums import Checksums, Mismatch, chunk_checksum
+from pyalluxio.wire.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer
 from pyalluxio.worker.disk.disk import Disk
 
 # Up to this size, reading from the kernel's cache is faster than starting a thread.
@@ -41,7 +41,7 @@ class ReadFile:
         self._mend = mend
         self.is_mended = False  # a read has found damage, and then the right bytes
         self._response = io.BytesIO()
-        self._data_bytes = 0  # in `_response`
+        self._layout = 0, 0  # of `_response`: the bytes of its data and of its trailer
 
     async def read(self, offset: int, length: int) -> bytes:
         """Return exactly `length` bytes from `offset`.
@@ -57,21 +57,26 @@ class ReadFile:
         self._require_all(offset, length, len(data))
         return data
 
-    async def response(self, offset: int, length: int) -> bytes:
+    async def response(self, offset: int, length: int, *, is_summed: bool = False) -> bytes:
         """Return a ReadResponse with exactly `length` bytes from `offset`; raises as `read`.
 
         gRPC only accepts `bytes`, and a BytesIO is the way to let the kernel fill them. It uses the same memory for the
         next response if the caller has dropped this one, and else makes a copy first.
+
+        is_summed  whether it has the checksum of its chunk
         """
         if length <= CACHED_BYTES_MAX:
-            return read_response(await self.read(offset, length))
-        if length != self._data_bytes:
-            header = read_response_header(length)
-            self._response, self._data_bytes = io.BytesIO(bytes(len(header) + length)), length
+            return response_with(await self.read(offset, length), is_summed=is_summed)
+        header, layout = read_response_header(length), (length, TRAILER_BYTES if is_summed else 0)
+        if layout != self._layout:
+            self._response, self._layout = io.BytesIO(bytes(len(header) + sum(layout))), layout
             self._response.write(header)
-        view = self._response.getbuffer()[-length:]
+        view = self._response.getbuffer()[len(header) : len(header) + length]
         if self.disk.is_in_memory or not self._fill_from_cache(view, offset):
             self._require_all(offset, length, await self._transfer(self._fill, view, offset))
+        if is_summed:
+            checksum = chunk_checksum(view) if self.checksums is None else self.checksums.of_chunk(offset, view)
+            self._response.getbuffer()[-TRAILER_BYTES:] = read_response_trailer(checksum)
         view.release()  # or `getvalue` would copy
         return self._response.getvalue()
 
@@ -115,6 +120,11 @@ class ReadFile:
         if count != length:
             size = offset + count if self.checksums is None else f"or after {offset + count}"
             raise OutOfRange(f"{self.path} ended at {size}; {offset + length} bytes were expected.")
+
+
+def response_with(data: bytes, *, is_summed: bool) -> bytes:
+    """Return a ReadResponse with `data`, and with its checksum if `is_summed`."""
+    return read_response(data, read_response_trailer(chunk_checksum(data)) if is_summed else b"")
 
 
 async def checksums_of(disk: Disk, path: str) -> Checksums:

@@ -14,8 +14,8 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, BlockDoesNotExist
 from pyalluxio.ids import BlockId
-from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.disk.blocks import BlockUnreadable
 from pyalluxio.worker.disk.local_blocks import BlockReader, BlockWriter, LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -167,8 +167,8 @@ class _FetchedBlock:
         self._follower = follower
         self._metrics = metrics
 
-    async def response(self, length_max: int) -> bytes:
-        return await self._follower.response(_stored_chunk_bytes(length_max, self._metrics))
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
+        return await self._follower.response(_stored_chunk_bytes(length_max, self._metrics), is_summed=is_summed)
 
     async def finish(self) -> None:
         await self._follower.finish()
@@ -188,7 +188,7 @@ class _UfsBlock:
         self._left = length
         self._metrics = metrics
 
-    async def response(self, length_max: int) -> bytes:
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         if self._source is None or not self._left:
             return b""
         data = await self._source.read(min(_stored_chunk_bytes(length_max, self._metrics), self._left))
@@ -197,7 +197,7 @@ class _UfsBlock:
             await self._copy.write(data)
         self._metrics.add(counters.BYTES_READ_REMOTE, len(data))
         self._metrics.add(counters.BYTES_READ_PER_UFS, len(data), self._source.mount_uri)
-        return read_response(data)
+        return response_with(data, is_summed=is_summed)
 
     async def finish(self) -> None:
         """Commit the copy, if there is one and the file is still the same."""

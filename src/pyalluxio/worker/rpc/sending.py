@@ -7,6 +7,7 @@ Rules of the stream (client = official or Python):
    here, the window holds the rest, so a client that stops reading holds back its own stream only.
 3. A client may half-close early: the stream then ends with OK and the block is unlocked.
 4. A worker that makes a replica asks for the checksum of all chunks, which follows the last one.
+5. A Python reader passes each chunk on at once, so it asks for a checksum with each of them.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.wire.checksums import crc32c
-from pyalluxio.wire.frames import data_of_read_response, read_response
+from pyalluxio.wire.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
-from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.disk.block_io import ReadFile, response_with
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 CHUNK_BYTES_DEFAULT = 1 << 20
@@ -30,8 +31,8 @@ CHUNK_BYTES_DEFAULT = 1 << 20
 class Source(Protocol):
     """The bytes of one request."""
 
-    async def response(self, length_max: int) -> bytes:
-        """Return a ReadResponse with the next bytes; b"" at the end."""
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
+        """Return a ReadResponse with the next bytes, and their checksum if `is_summed`; b"" at the end."""
 
     async def finish(self) -> None:
         """Do what is due after the last byte was sent."""
@@ -46,12 +47,12 @@ class FileRange:
         self.end = end
         self.sent_bytes = 0
 
-    async def response(self, length_max: int) -> bytes:
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         position = self.begin + self.sent_bytes
         length = min(length_max, self.end - position)
         if length <= 0:
             return b""
-        response = await self.file.response(position, length)
+        response = await self.file.response(position, length, is_summed=is_summed)
         self.sent_bytes += length
         return response
 
@@ -74,12 +75,12 @@ async def send_block(
             client_is_done = asyncio.create_task(_take_acknowledgements(requests))
         crc = 0 if first.wantsChecksum else None
         async with opened(first) as source:
-            while response := await source.response(chunk):
+            while response := await source.response(chunk, is_summed=first.wantsChunkChecksums):
                 if client_is_done is not None and client_is_done.done():
                     client_is_done.result()  # an error of the request stream ends this one too
                     return
                 if crc is not None:
-                    crc = crc32c(data_of_read_response(response), crc)
+                    crc = crc32c(data_and_checksum(response)[0], crc)
                 yield response
                 del response  # the next one uses its memory
             if crc is not None:
@@ -101,10 +102,13 @@ async def small_range(request: Any, opened: Callable[[Any], AbstractAsyncContext
         )
     responses = []
     async with opened(request) as source:
-        while response := await source.response(request.length):
+        while response := await source.response(request.length, is_summed=request.wantsChunkChecksums):
             responses.append(response)
         await source.finish()
-    return responses[0] if len(responses) == 1 else read_response(b"".join(map(data_of_read_response, responses)))
+    if len(responses) == 1:
+        return responses[0]
+    data = b"".join(data_and_checksum(each)[0] for each in responses)
+    return response_with(data, is_summed=request.wantsChunkChecksums)
 
 
 def chunk_bytes(request: Any, chunk_bytes_max: int) -> int:

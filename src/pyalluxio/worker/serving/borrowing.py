@@ -174,7 +174,7 @@ class _Relayed:
         self._exchange = exchange
         self._first = first
 
-    async def response(self, length_max: int) -> bytes:
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         message, self._first = self._first or await self._exchange.receive(), None
         return b"" if message is None else message.payload
 

@@ -99,7 +99,7 @@ class Lender:
 
     async def _relay(self, exchange: Exchange, request: Any, source: Source) -> None:
         chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
-        while response := await source.response(chunk):
+        while response := await source.response(chunk, is_summed=request.wantsChunkChecksums):
             if exchange.is_ended:
                 return
             exchange.post(response)

@@ -22,9 +22,8 @@ from typing import NamedTuple
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, UfsFileChanged
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.checksums import Checksums
-from pyalluxio.wire.frames import read_response
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, write_all
+from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, response_with, write_all
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -87,27 +86,27 @@ class Follower:
         self._file: ReadFile | None = None
         self._own: UfsBlockReader | None = None
 
-    async def response(self, length_max: int) -> bytes:
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         """Return a ReadResponse with the next bytes; b"" at the end."""
         rest = self._fetch.block.length_bytes - self._position
         length = min(length_max, rest)
         if not length:
             return b""
-        response = None if self._own else await self._from_copy(length)
+        response = None if self._own else await self._from_copy(length, is_summed=is_summed)
         if response is None:
             self._own = self._own or await self._fetch.open(self._position, rest)
-            response = read_response(await self._own.read(length))
+            response = response_with(await self._own.read(length), is_summed=is_summed)
             self._metrics.add(counters.BYTES_READ_PER_UFS, length, self._own.mount_uri)
         self._position += length
         self._metrics.add(counters.BYTES_READ_REMOTE, length)
         return response
 
-    async def _from_copy(self, length: int) -> bytes | None:
+    async def _from_copy(self, length: int, *, is_summed: bool) -> bytes | None:
         if not await self._fetch.reaches(self._position + length):
             return None
         self._file = self._file or self._fetch.file()
         try:
-            return await self._file.response(self._position, length)
+            return await self._file.response(self._position, length, is_summed=is_summed)
         except AlluxioError as error:
             log.warning("The new copy of block %d cannot be read: %s", self._fetch.block.block_id, error)
             return None
