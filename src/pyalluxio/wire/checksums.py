@@ -46,7 +46,7 @@ Bytes = bytes | bytearray | memoryview
 
 
 class Mismatch(DataLoss):
-    """Some of the bytes from `begin` to `end` of a block differ from their checksums."""
+    """Some of the bytes from `begin` to `end` of a block differ from their checksums, or its file lacks them."""
 
     def __init__(self, begin: int, end: int) -> None:
         super().__init__(f"Bytes {begin} to {end} of a block do not match their checksums.")
@@ -152,7 +152,7 @@ class Checksums:
         return [begin + start for start in starts if not self.matches(begin + start, view[start : start + PIECE_BYTES])]
 
     def pread(self, descriptor: int, length: int, offset: int) -> bytes:
-        """Return verified bytes of a block's file; none if the file ends before their last piece does.
+        """Return verified bytes of a block's file; none if the range exceeds the block.
 
         Raises:   Mismatch.  OSError.
         """
@@ -165,26 +165,25 @@ class Checksums:
         if length > SPAN_BYTES and stop - begin > length:
             return self._pread_unaligned(descriptor, offset, end)
         data = os.pread(descriptor, stop - begin, begin)
-        if len(data) < stop - begin:
-            return b""
-        if not self.matches(begin, data):
+        if len(data) < stop - begin or not self.matches(begin, data):
             raise Mismatch(begin, stop)
         return data[offset - begin : end - begin]
 
     def _pread_unaligned(self, descriptor: int, offset: int, end: int) -> bytes:
         """Read the pieces at both ends once more, which is faster than cutting a large range out of whole pieces."""
         first, last = offset + -offset % PIECE_BYTES, end - end % PIECE_BYTES
-        head, tail = self.pread(descriptor, first - offset, offset), self.pread(descriptor, end - last, last)
+        try:
+            head, tail = self.pread(descriptor, first - offset, offset), self.pread(descriptor, end - last, last)
+        except Mismatch:
+            raise Mismatch(*self.pieces_around(offset, end)) from None  # the pieces between may be damaged, too
         data = os.pread(descriptor, end - offset, offset)
-        if len(data) < end - offset or len(head) < first - offset or len(tail) < end - last:
-            return b""
-        has_ends = data.startswith(head) and data.endswith(tail)
+        has_ends = len(data) == end - offset and data.startswith(head) and data.endswith(tail)
         if not (has_ends and self.matches(first, memoryview(data)[first - offset : last - offset])):
             raise Mismatch(*self.pieces_around(offset, end))
         return data
 
     def pread_into(self, descriptor: int, view: memoryview, offset: int, flags: int = 0) -> int:
-        """Fill `view` with verified bytes of a block's file, and return their number; fewer if the file ends early.
+        """Fill `view` with verified bytes of a block's file, and return their number; fewer at the end of the block.
 
         Only the parts of pieces at either end are copied. `flags` are those of `os.preadv`.
 
@@ -200,9 +199,7 @@ class Checksums:
             else:
                 begin, stop = self.pieces_around(position, position + 1)
                 target = memoryview(bytearray(stop - begin))
-            if os.preadv(descriptor, [target], begin, flags) < stop - begin:
-                break
-            if not self.matches(begin, target):
+            if os.preadv(descriptor, [target], begin, flags) < stop - begin or not self.matches(begin, target):
                 raise Mismatch(begin, stop)
             if not is_whole:
                 stop = min(stop, end)

@@ -27,7 +27,7 @@ from pyalluxio.client.write.block_writer import (
     put_file,
     ufs_file_command,
 )
-from pyalluxio.errors import DataLoss, Unavailable
+from pyalluxio.errors import DataLoss, NotFound, Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire import frames
 from pyalluxio.wire.channel import ChannelOptions, Stream
@@ -181,6 +181,71 @@ async def test_damage_without_a_good_copy_is_an_error_and_the_block_stays(worker
     assert not empty.committed
     assert await one.read_block(A, 0, SPAN_BYTES) == CONTENT[:SPAN_BYTES]
     assert counts(one) == (1, 0), "one piece is counted once"
+
+
+async def may_open_file(worker: WorkerUnderTest) -> bool:
+    """Official clients ask like this, read the file unverified, and use a stream only after NOT_FOUND."""
+    try:
+        reader = await LocalBlockReader.open(worker.channel, A, False, 30, lambda _: None, lambda _: None)
+    except NotFound:
+        return False
+    await reader.close()
+    return True
+
+
+async def test_the_file_of_a_block_with_known_damage_is_not_handed_out(workers: Workers) -> None:
+    """The scrub found the damage and could not mend it, and official clients on the host still read the bytes."""
+    worker = await workers.add()
+    for offset in (5, 3 * SPAN_BYTES):
+        flip(worker.folder / str(A), offset)
+    with pytest.raises(DataLoss):
+        await scrub.scrub(worker.blocks, worker.metrics, A)
+    assert not await may_open_file(worker)
+    workers.persist()
+    assert await worker.read_block(A, 0, 10) == CONTENT[:10]
+    assert not await may_open_file(worker), "one piece is left"
+    assert await worker.read_block(A, 0, len(CONTENT)) == CONTENT
+    assert await may_open_file(worker)
+
+    workers.info.persistenceState = "NOT_PERSISTED"
+    flip(worker.folder / str(A), 5)
+    with pytest.raises(DataLoss):
+        await worker.read_block(A, 0, 10)
+    await until(lambda: not worker.metrics.active_reads)
+    await worker.blocks.remove(A)
+    await worker.write_block(A, CONTENT)
+    assert await may_open_file(worker), "this is another copy"
+
+
+@pytest.mark.parametrize("is_lent", [False, True])
+async def test_an_only_copy_whose_file_is_cut_keeps_its_other_pieces(workers: Workers, is_lent: bool) -> None:
+    """The scrub deleted all of it for a few missing bytes, and reported nothing."""
+    worker = await workers.add(is_lent=is_lent)
+    worker.blocks.keep(A)
+    os.truncate(path := worker.folder / str(A), 4 * SPAN_BYTES + 7)
+    assert not await may_open_file(worker)
+    with pytest.raises(DataLoss, match=f"the piece at byte {4 * SPAN_BYTES} "):
+        await scrub.scrub(worker.blocks, worker.metrics, A)
+    assert await worker.read_block(A, 0, 4 * SPAN_BYTES) == CONTENT[: 4 * SPAN_BYTES]
+    await workers.add()
+    assert await worker.read_block(A, len(CONTENT) - 5, 5) == CONTENT[-5:]
+    assert not await may_open_file(worker), "the file has its length again, but a hole"
+    assert (await scrub.scrub(worker.blocks, worker.metrics, A)).is_mended
+    assert path.read_bytes() == CONTENT
+    assert await may_open_file(worker)
+    assert counts(worker) == (9, 9)
+
+
+async def test_damage_at_the_end_and_inside_of_one_read_is_mended(workers: Workers) -> None:
+    """The ends of a large read are verified by themselves; the damage inside then looked like a failed mending."""
+    worker = await workers.add()
+    workers.persist()
+    for offset in (SPAN_BYTES, 2 * SPAN_BYTES + 1):
+        flip(worker.folder / str(A), offset)
+    reader = await worker.blocks.open_reader(A)
+    assert reader is not None
+    with closing(reader):
+        assert await reader.read(5, 2 * SPAN_BYTES) == CONTENT[5:][: 2 * SPAN_BYTES]
 
 
 async def test_a_copy_that_the_storage_contradicts_is_deleted(workers: Workers) -> None:

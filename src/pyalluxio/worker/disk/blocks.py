@@ -90,6 +90,7 @@ class OpenBlock(NamedTuple):
 
     descriptor: int
     checksums: Checksums | None
+    is_cut: bool = False  # the file is shorter than the block
 
 
 def unwritten(found: Collection[FoundBlock], boot_s: float) -> set[BlockId]:
@@ -403,8 +404,12 @@ class BlockFiles:
     def remove_temporary(self, location: Location, session_id: SessionId, block_id: BlockId) -> None:
         self._unlink(self.temporary_path(location, session_id, block_id))
 
-    def open_block(self, location: Location, block_id: BlockId, length_bytes: int) -> OpenBlock | None:
+    def open_block(
+        self, location: Location, block_id: BlockId, length_bytes: int, may_be_only: bool
+    ) -> OpenBlock | None:
         """Open a block for reading; return None if its file is missing, not a regular file, or too short.
+
+        may_be_only  there may be no other copy, so a part of it is worth opening if its checksums can vouch for that
 
         Raises:   Unavailable: no descriptor or memory is free now.  BlockUnreadable: any other error.
         """
@@ -414,6 +419,9 @@ class BlockFiles:
             found = os.fstat(descriptor)
             if stat.S_ISREG(found.st_mode) and found.st_size >= length_bytes:
                 return OpenBlock(descriptor, self._remembered.get(block_id) or self._load(block_id, descriptor, path))
+            is_partly_left = may_be_only and stat.S_ISREG(found.st_mode) and found.st_size > 0
+            if is_partly_left and (checksums := stored_checksums(descriptor, path)) is not None:
+                return OpenBlock(descriptor, checksums, is_cut=True)
         except OSError as error:
             if descriptor >= 0:
                 os.close(descriptor)

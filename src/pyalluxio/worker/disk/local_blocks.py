@@ -103,6 +103,8 @@ class LocalBlocks:
         self.overflowing_file: Callable[[InodeId], Awaitable[Any | None]] = _no_file
         # Replaces the damaged pieces in a range of a block: see `mending`.
         self.mend: Callable[[BlockId, int, int], Awaitable[None]] | None = None
+        # Blocks with damage that `mending` has found and not mended, the oldest first: a bit for each such piece.
+        self.damaged: dict[BlockId, int] = {}
         self.waiting_writers = WaitingWriters(store, lambda file_ids: self.stored_files(file_ids))
         self._measured_s = dict.fromkeys(store.locations, -math.inf)
         self._waiting: dict[BlockId, list[asyncio.Future[None]]] = {}
@@ -392,6 +394,7 @@ class LocalBlocks:
         async def commit() -> None:
             descriptor, unclaimed = self._written.pop(block_id, -1), partial(self._commit_unclaimed, block, length)
             self._committing.add(block_id)
+            self.damaged.pop(block_id, None)  # of an earlier copy
             try:
                 await disk.change(self._close_and_commit, descriptor, block, checksums, unclaimed=unclaimed)
             finally:
@@ -461,10 +464,10 @@ class LocalBlocks:
             self.unlock(block)
             self.doubt(block_id)
             return None
-        disk = self._disks[block.location]
+        disk, may_be_only = self._disks[block.location], self.store.has_creation_pin(block_id)
         try:
             opened = await disk.transfer(
-                self.files.open_block, block.location, block_id, block.length_bytes, unclaimed=_close_block
+                self.files.open_block, block.location, block_id, block.length_bytes, may_be_only, unclaimed=_close_block
             )
         except Unavailable:
             self.unlock(block)
@@ -486,13 +489,17 @@ class LocalBlocks:
         self.has_doubts.set()
 
     async def open_for_client(self, block_id: BlockId) -> BlockReader | None:
-        """Like `open_reader`, for a client that reads the file itself and would not notice that it is too short.
+        """Like `open_reader`, for a client that reads the file itself and would not notice damage that is known here.
 
         The reader only holds the lock: clients may keep more blocks open than this process has descriptors.
         """
         reader = await self.open_reader(block_id, await self.length_of(block_id) if block_id in self.unchecked else 0)
-        if reader is not None:
-            reader.file.close()
+        if reader is None:
+            return None
+        if reader.is_cut or block_id in self.damaged:
+            reader.close()
+            return None
+        reader.file.close()
         return reader
 
     async def drop_missing(self, location: Location) -> int:
@@ -709,6 +716,7 @@ class BlockReader:
         self._blocks = blocks
         self.block = block
         self.length_bytes = block.length_bytes
+        self.is_cut = opened.is_cut
         self.path = blocks.files.block_path(block.location, block.block_id)
         mend: Mend | None = None if blocks.mend is None else partial(blocks.mend, block.block_id)
         self.file = ReadFile(disk, opened.descriptor, self.path, opened.checksums, mend)

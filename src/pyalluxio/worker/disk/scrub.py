@@ -53,7 +53,11 @@ async def scrub(blocks: LocalBlocks, metrics: WorkerMetrics, block_id: BlockId) 
             await reader.file.disk.change(blocks.files.adopt, reader.block.location, block_id, checksums)
             return Scrubbed()
         try:
-            return await _verify(reader)
+            known = blocks.damaged.get(block_id)
+            scrubbed = await _verify(reader)
+            if known is not None and blocks.damaged.get(block_id) == known:
+                del blocks.damaged[block_id]  # the faults of memory or of a disk may pass
+            return scrubbed
         finally:
             metrics.add(counters.BYTES_SCRUBBED, reader.length_bytes)
 

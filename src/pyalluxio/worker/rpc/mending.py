@@ -6,6 +6,7 @@ Rule 2: the file stays the same. Its readers continue, and its pins and links ho
 Rule 3: a replica sends its bytes unverified. If it mended them first, two workers could wait for each other.
 Rule 4: a block that cannot be mended is deleted only if the under storage has just delivered the same range. An only
         copy stays, since its other pieces can still be read, and a worker with a replica may come back.
+Rule 5: until a block is mended, clients are not given its file (`LocalBlocks.damaged`): official ones verify nothing.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from weakref import WeakValueDictionary
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.checksums import Checksums
+from pyalluxio.wire.checksums import PIECE_BYTES, Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
@@ -37,7 +38,7 @@ log = logging.getLogger(__name__)
 REPLICA_TIMEOUT_S = 10.0
 # Less than a client waits for a chunk, so that it learns the reason.
 MENDING_TIMEOUT_S = 25.0
-# Damage is counted and logged once, as long as it is among so many pieces that could not be mended.
+# Damage is counted and logged once, as long as it is among so many blocks that could not be mended.
 REMEMBERED_MAX = 10_000
 
 # Replies of a source which say that it will not have the bytes later either.
@@ -66,7 +67,6 @@ class Mender:
         self._channel_options = channel_options
         self._is_own = is_own
         self._turns: WeakValueDictionary[BlockId, asyncio.Lock] = WeakValueDictionary()
-        self._known: dict[tuple[BlockId, int], None] = {}  # damaged pieces, the oldest first
         self._deleting: dict[BlockId, asyncio.Task[None]] = {}
 
     async def mend(self, block_id: BlockId, begin: int, end: int) -> None:
@@ -94,12 +94,16 @@ class Mender:
         if checksums is None:
             return
         try:
-            damaged = checksums.damaged_pieces(begin, await file.disk.transfer(_read, file.descriptor, begin, end))
+            data, file_bytes = await file.disk.transfer(_read, file.descriptor, begin, end)
         except OSError as error:
             raise failed(error, file.path) from error
+        length = checksums.length_bytes
+        cut_off = range(file_bytes - file_bytes % PIECE_BYTES, length, PIECE_BYTES) if file_bytes < length else ()
+        damaged = sorted({*checksums.damaged_pieces(begin, data), *(at for at in cut_off if begin <= at < end)})
         if not damaged:
             return  # another reader has had them mended
-        self._report(block_id, file.path, damaged)
+        # All that is cut off counts now: mending its last piece leaves a hole in a file of the right length.
+        self._report(block_id, file.path, sorted({*damaged, *cut_off}))
         what = f"Block {block_id} is damaged at byte {damaged[0]} of {file.path}"
         try:
             info = await self._file_info(file_id_of_block(block_id))
@@ -149,7 +153,7 @@ class Mender:
         for start in damaged:
             piece = data[start - begin : checksums.pieces_around(start, start + 1)[1] - begin]
             if piece and checksums.matches(start, piece) and await _put_piece(file, start, piece):
-                self._known.pop((block_id, start), None)
+                self._forget(block_id, start)
             else:
                 left.append(start)
         if count := len(damaged) - len(left):
@@ -158,14 +162,19 @@ class Mender:
         return left
 
     def _report(self, block_id: BlockId, path: str, damaged: list[int]) -> None:
-        new = [start for start in damaged if (block_id, start) not in self._known]
+        known = self._blocks.damaged
+        bits = known.get(block_id, 0)
+        new = [start for start in damaged if not bits & _bit(start)]
         if new:
             self._metrics.add(counters.PIECES_DAMAGED, len(new))
             log.error("%d pieces of %s do not match their checksums, the first at byte %d", len(new), path, new[0])
-        for start in new:
-            self._known[block_id, start] = None
-            if len(self._known) > REMEMBERED_MAX:
-                del self._known[next(iter(self._known))]
+        known[block_id] = bits | sum(map(_bit, new))
+        if len(known) > REMEMBERED_MAX:
+            del known[next(iter(known))]
+
+    def _forget(self, block_id: BlockId, start: int) -> None:
+        if bits := self._blocks.damaged.pop(block_id, 0) & ~_bit(start):
+            self._blocks.damaged[block_id] = bits
 
     async def _from_worker(self, block_id: BlockId, worker: str, begin: int, end: int) -> bytes:
         channel = Channel(worker, self._channel_options)
@@ -203,8 +212,13 @@ class Mender:
             self._deleting[block_id] = asyncio.create_task(delete(), name=f"delete-{block_id}")
 
 
-def _read(descriptor: int, begin: int, end: int) -> bytes:
-    return os.pread(descriptor, end - begin, begin)
+def _bit(piece_start: int) -> int:
+    return 1 << piece_start // PIECE_BYTES
+
+
+def _read(descriptor: int, begin: int, end: int) -> tuple[bytes, int]:
+    """Return what a file has of a range, and its length."""
+    return os.pread(descriptor, end - begin, begin), os.fstat(descriptor).st_size
 
 
 async def _put_piece(file: ReadFile, offset: int, piece: bytes) -> bool:
