@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import random
+import re
 import tarfile
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, closing
@@ -16,7 +17,15 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.client.read.block_reader import LocalBlockReader, ReadRange, RemoteBlockReader, UfsBlock, get_block
+from pyalluxio.client.read.block_reader import (
+    HUGE_PAGES_FROM_BYTES,
+    LocalBlockReader,
+    ReadRange,
+    RemoteBlockReader,
+    UfsBlock,
+    blank,
+    get_block,
+)
 from pyalluxio.client.write.block_writer import (
     LocalBlockWriter,
     RemoteWriter,
@@ -346,6 +355,17 @@ async def test_a_remote_reader_refuses_chunks_that_change_on_their_way(
     for what in small:
         with pytest.raises(Unavailable, match="damaged on their way"):
             await get_block(worker.channel, what, 30)
+
+
+@pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")
+def test_the_buffer_of_a_large_read_asks_for_huge_pages() -> None:
+    """That saves more time than the checksums take. It must leave the buffer free to become the result."""
+    content = blank(HUGE_PAGES_FROM_BYTES)
+    assert content.getvalue() is content.getvalue()
+    middle = id(content.getvalue()) + HUGE_PAGES_FROM_BYTES // 2
+    areas = re.findall(r"(?ms)^([0-9a-f]+)-([0-9a-f]+) .*?^VmFlags:(.*?)$", Path("/proc/self/smaps").read_text())
+    (flags,) = (flags for begin, end, flags in areas if int(begin, 16) <= middle < int(end, 16))
+    assert "hg" in flags.split()
 
 
 def test_data_that_ends_like_a_checksum_is_data() -> None:

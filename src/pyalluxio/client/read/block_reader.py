@@ -14,6 +14,7 @@ import logging
 import os
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -39,6 +40,9 @@ log = logging.getLogger(__name__)
 ACKNOWLEDGE_BYTES = 2 << 20
 
 CLOSE_TIMEOUT_S = 5.0
+
+# glibc maps a buffer of this size anew each time, whereas it reuses the memory of smaller ones.
+HUGE_PAGES_FROM_BYTES = 32 << 20
 
 _T = TypeVar("_T")
 
@@ -388,7 +392,23 @@ def blank(size_bytes: int) -> io.BytesIO:
 
     The copy of a bytearray would take several times as long as reading a cached file.
     """
-    return io.BytesIO(bytes(size_bytes))
+    content = io.BytesIO(bytes(size_bytes))
+    if size_bytes >= HUGE_PAGES_FROM_BYTES:
+        with content.getbuffer() as view:
+            _prefer_huge_pages(view)
+    return content
+
+
+def _prefer_huge_pages(view: memoryview) -> None:
+    """Ask for huge pages, as numpy does: the faults of small ones take longer than reading and verifying the bytes."""
+    with suppress(ImportError, AttributeError, OSError):  # it is only advice, which not every system takes
+        import ctypes
+        import mmap
+
+        address = ctypes.addressof(ctypes.c_char.from_buffer(view))
+        skipped = -address % mmap.PAGESIZE
+        length = (len(view) - skipped) // mmap.PAGESIZE * mmap.PAGESIZE
+        ctypes.CDLL(None).madvise(ctypes.c_void_p(address + skipped), ctypes.c_size_t(length), mmap.MADV_HUGEPAGE)
 
 
 def writable_view(buffer: Any) -> memoryview:
