@@ -287,7 +287,7 @@ async def test_the_answer_to_a_condition_is_lost(store: Ufs, odd: OddService, s3
     """The repeated request finds the object of the first one: a folder could not be renamed, since it "exists"."""
     s3.put(bucket, "old/f")
     is_conditional = lambda request: "if-none-match" in request.headers and "_probe" not in request.path  # noqa: E731
-    odd.change(is_conditional, lambda request, answer: s3_error(503, "SlowDown"), times=1)
+    odd.change(is_conditional, lambda request, answer: s3_error(500, "InternalError"), times=1)
     await store.rename_directory("/old", "/new")
     assert s3.keys(bucket) == ["new/f"]
     assert len(odd.seen(is_conditional)) == 2
