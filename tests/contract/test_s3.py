@@ -200,11 +200,11 @@ async def test_a_rename_that_fails_takes_its_copies_away(
         s3.put(bucket, f"old/f{number}")
     before, usual = s3.keys(bucket), S3Objects.copy
 
-    async def fails_once(self: S3Objects, source: Stored, target: str) -> None:
+    async def fails_once(self: S3Objects, source: Stored, target: str, *, condition: None) -> None:
         if target == "new/f3":
             s3.put(bucket, "new/f3", b"HIS")
             raise UfsError("the service is tired")
-        await usual(self, source, target)
+        await usual(self, source, target, condition=condition)
 
     monkeypatch.setattr(S3Objects, "copy", fails_once)
     with pytest.raises(UfsError, match="tired"):

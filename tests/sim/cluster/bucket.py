@@ -177,14 +177,14 @@ class SimObjects(Objects):
     ) -> UfsWriter:
         return _Upload(self._bucket, key)
 
-    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
-        def copy() -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
+        def copy() -> str:
             found = self._bucket.objects.get(source.key)
             if found is None:
                 raise UfsFileDoesNotExist(f"Under storage path {source.key} does not exist.")
-            self._bucket.store(target, found.data, condition=condition)
+            return self._bucket.store(target, found.data, condition=condition)
 
-        await self._bucket.request(copy)
+        return await self._bucket.request(copy)
 
     async def delete(self, keys: Sequence[str]) -> None:
         await self._bucket.request(lambda: [self._bucket.remove(key) for key in keys])

@@ -34,6 +34,7 @@ class MemoryBucket(Objects):
         self._is_sorted = is_sorted
         self.requests: list[str] = []
         self.is_away = False
+        self.keeps_hashes = self.reports_copies = True
         self.on_request: Callable[[], object] = int
         self.uri = f"bucket://b{len(_buckets)}/"
         _buckets[self.uri] = self
@@ -104,10 +105,12 @@ class MemoryBucket(Objects):
         await self._request("PUT", key)
         return self.store(key).content_hash
 
-    async def copy(self, source: Stored, target: str, **_: Any) -> None:
+    async def copy(self, source: Stored, target: str, **_: Any) -> str | None:
         await self._request("COPY", target)
-        self.store(target)
-        self.objects[target] = Stored(target, source.length_bytes, 1000, source.content_hash)
+        new_hash = self.store(target).content_hash
+        content_hash = source.content_hash if self.keeps_hashes else new_hash
+        self.objects[target] = Stored(target, source.length_bytes, 1000, content_hash)
+        return content_hash if self.reports_copies else None
 
     async def delete(self, keys: Sequence[str]) -> None:
         await self._request("DELETE", keys[0])

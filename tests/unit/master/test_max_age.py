@@ -355,6 +355,41 @@ async def test_revalidation_keeps_owners_and_modes() -> None:
             assert (info.length, info.owner, info.mode) == (new, "ann", 0o600)
 
 
+async def test_a_replaced_object_keeps_its_acl_and_its_pin_but_not_its_ttl() -> None:
+    bucket = MemoryBucket(["f"])
+    async with bucket.disk().master() as master:
+        await master.set("/f", pinned=True, replicationMax=3, ttl=1 << 40)
+        entry = messages.PAclEntry(type=messages.NamedUser, subject="ann", actions=[messages.Read])
+        await master.call("set_acl", messages.SetAclPRequest(path="/f", action=messages.MODIFY, entries=[entry]))
+        acl = (await master.status("/f")).acl
+        for ask in (master.status("/f"), master.names("/")):
+            new = bucket.store("f").length_bytes
+            master.clock.ms += 60_000
+            await ask
+            info = await master.status("/f")
+            assert (info.length, info.acl, info.replicationMin, info.replicationMax, info.ttl) == (new, acl, 1, 3, -1)
+            assert await master.pinned_ids() == [info.fileId]
+
+
+@pytest.mark.parametrize("reports_copies", [True, False])
+async def test_a_rename_that_changes_hashes_replaces_no_file(reports_copies: bool) -> None:
+    """They lost their cached blocks and their attributes at the next comparison."""
+    bucket = MemoryBucket(["f", "d/replaced", *(f"d/deep/{number}" for number in range(120))])
+    bucket.keeps_hashes, bucket.reports_copies = False, reports_copies
+    async with bucket.disk().master() as master:
+        await master.names("/", recursive=True)
+        ids = {info.name: info.fileId for info in await master.infos("/", recursive=True) if not info.folder}
+        bucket.store("d/replaced")
+        await master.rename("/f", "/d/f")
+        await master.rename("/d", "/e")
+        master.clock.ms += 60_000
+        infos = [info for info in await master.infos("/", recursive=True) if not info.folder]
+        assert [info.name for info in infos if info.fileId != ids[info.name]] == ["replaced"]
+        assert {info.path[1:]: info.xattr["s3_etag"].decode() for info in infos} == {
+            key: stored.content_hash for key, stored in bucket.objects.items()
+        }
+
+
 @pytest.mark.parametrize(("age", "is_volatile"), [("0", True), ("29s", True), ("30s", False), ("immutable", False)])
 async def test_clients_learn_which_statuses_they_must_not_reuse(age: str, is_volatile: bool) -> None:
     bucket = MemoryBucket(["f"])

@@ -40,6 +40,7 @@ from pyalluxio.master.ops import (
     create_whole_file,
     delete,
     intents,
+    new_hashes,
     rename,
     set_attribute,
     write_through,
@@ -290,6 +291,11 @@ class FileSystemMaster:
             if any(intents.changes_storage(step) for step in steps):
                 await self.whole_changes.begin(change)
             results = await self._do(steps, change) if steps else UfsResults()
+            for path, result in results.by_path.items():
+                if result.new_hashes:
+                    change.fence.check()
+                    record = partial(new_hashes.record, path=path, hashes=result.new_hashes)
+                    await self._submit_long(None, record, change.lock)
             run = partial(planned.run, results=results)
             if planned.operation.is_long:
                 return await self._write_long_in(change, planned.user, run)

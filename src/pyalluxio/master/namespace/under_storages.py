@@ -33,7 +33,8 @@ from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
 from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
 from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
 from pyalluxio.ufs.local.local import LocalUfs
-from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.registry import open as open_ufs
 
 log = logging.getLogger(__name__)
@@ -300,7 +301,7 @@ class UnderStorages:
                 condition = await _condition_of(ufs, step, source, is_repeated=is_repeated)
             elif step.is_target_free and source is not None and not source.is_directory:
                 condition = await _check_free(ufs, step, source)
-            await _move(ufs, step, fence, condition)
+            return StepResult(new_hashes=await _move(ufs, step, fence, condition))
         except (
             ConditionFailed,
             FailedPrecondition,
@@ -314,7 +315,6 @@ class UnderStorages:
             raise Unknown(
                 f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
             ) from error
-        return StepResult()
 
     async def _probe(self, step: steps.ProbeMount) -> StepResult:
         """Check a URI to be mounted; the result's error is the reason if it cannot be."""
@@ -401,13 +401,20 @@ async def _condition_of(ufs: Ufs, step: steps.Rename, source: UfsStatus, *, is_r
     return Condition(there.content_hash)
 
 
-async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition | None) -> None:
+async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition | None) -> list[steps.NewHash]:
     """Rename in the storage. A bucket copies and then deletes, so its failure may leave any part of that done."""
+    new_hashes: list[steps.NewHash] = []
+
+    def note(old: Stored, new: Stored) -> None:
+        name = old.key[len(key_of(step.ufs_path)) + 1 :]
+        new_hashes.append(steps.NewHash(name, old.content_hash or "", new.content_hash or "", new.is_hash_opaque))
+
+    of_bucket = {"on_new_hash": note} if isinstance(ufs, ObjectUfs) else {}
     try:
         if step.is_directory:
-            await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm)
+            await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm, **of_bucket)
         else:
-            await ufs.rename_file(step.ufs_path, step.new_ufs_path, condition=condition)
+            await ufs.rename_file(step.ufs_path, step.new_ufs_path, condition=condition, **of_bucket)
     except UfsError as error:
         if not ufs.is_object_store:
             raise
@@ -415,6 +422,7 @@ async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition
             f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error} The master "
             "completes the rename if the storage answers again soon."
         ) from error
+    return new_hashes
 
 
 async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence, keeps_parent: bool = True) -> bool:

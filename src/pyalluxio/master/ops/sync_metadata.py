@@ -12,13 +12,14 @@ from enum import Enum
 from msgspec import Struct
 
 from pyalluxio.ids import NO_PARENT_ID
-from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
+from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, UpdateInodeFileEntry
 from pyalluxio.master.ops import object_attributes, older_version, persist_done
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.forget_vanished import Forgotten, forget, is_under_way
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, load_path
 from pyalluxio.master.ops.mount import shared_mode
+from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import fingerprint as fingerprints
@@ -159,14 +160,20 @@ def replace_file(context: OpContext, path: str, found: FoundStatus, options: Loa
 
 
 def inherit_permissions(context: OpContext, new: Inode, old: Inode, options: LoadOptions) -> None:
-    """Give a reloaded file the owner, group and mode of its predecessor, if `options` say so.
+    """Give a reloaded file the ACL, the pin and the replication of its predecessor, if `options` say so.
 
-    A rename can change the ETag of an object. Its owner would then lose access to it at the next revalidation.
+    An object has none of these, and its ETag also changes without its content, as by a rename of an older master. The
+    TTL is not passed on: it could delete a file that another program has just written.
     """
-    acl = old.acl
-    is_same = (new.acl.owner, new.acl.group, new.acl.mode) == (acl.owner, acl.group, acl.mode)
-    if options.keeps_permissions and not (new.is_directory or is_same):
-        context.emit(UpdateInodeEntry(id=new.id, owner=acl.owner, group=acl.group, mode=acl.mode))
+    if not options.keeps_permissions or new.is_directory:
+        return
+    if new.acl != old.acl:
+        context.emit(UpdateInodeEntry(id=new.id, acl=acls.to_entry(old.acl)))
+    if (new.pinned, new.medium_types) != (old.pinned, old.medium_types):
+        context.emit(UpdateInodeEntry(id=new.id, pinned=old.pinned, medium_type=old.medium_types))
+    least, most = old.replication_min, old.replication_max
+    if (new.replication_min, new.replication_max) != (least, most):
+        context.emit(UpdateInodeFileEntry(id=new.id, replication_min=least, replication_max=most))
 
 
 def mark_stored(context: OpContext, path: str, found: FoundStatus) -> None:

@@ -6,7 +6,7 @@ paths, carries out the steps in order, and calls `run` with the results. Steps a
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 
@@ -220,6 +220,15 @@ UfsStep = (
 )
 
 
+class NewHash(Struct, frozen=True, gc=False):
+    """An object that got another content hash by a rename; `name` is relative to the renamed path, "" is itself."""
+
+    name: str
+    before: str
+    after: str
+    is_opaque: bool
+
+
 class StepResult(Struct, frozen=True):
     """The result of one step.
 
@@ -251,6 +260,7 @@ class StepResult(Struct, frozen=True):
     is_refused: bool = False
     is_taken: bool = False
     is_hash_opaque: bool = False  # ReadFingerprint: as in `UfsStatus`
+    new_hashes: Sequence[NewHash] = ()  # Rename
 
 
 class DirectoryVanished(Unknown):

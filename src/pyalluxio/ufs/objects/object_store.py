@@ -25,8 +25,8 @@ import functools
 import hashlib
 import logging
 import re
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
 from itertools import groupby, islice
 from operator import itemgetter
 from tempfile import SpooledTemporaryFile
@@ -76,6 +76,9 @@ COPIES_AT_ONCE = 16
 DELETED_AT_ONCE = 1000
 COPIES_MAX = 3  # of an object that other programs replace repeatedly while it is renamed
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+
+# Gets a renamed object before and after, if its content hash has changed.
+OnNewHash = Callable[[Stored, Stored], None]
 
 
 class ObjectUfs(Ufs):
@@ -312,7 +315,9 @@ class ObjectUfs(Ufs):
         if not await self._has_below(parent):
             await self._objects.put(self._objects.marker(parent), b"")
 
-    async def rename_file(self, source: str, target: str, *, condition: Condition | None = None) -> None:
+    async def rename_file(
+        self, source: str, target: str, *, condition: Condition | None = None, on_new_hash: OnNewHash | None = None
+    ) -> None:
         found = await self._needed(source)
         key = _writable(target)
         if key == found.key:
@@ -323,12 +328,26 @@ class ObjectUfs(Ufs):
         if there is None or not _is_same(found, there):
             if condition is not None:
                 condition.check(target, None if there is None else there.content_hash or "")
-            await self._objects.copy(found, key, condition=condition)
+            await self._copy(found, key, on_new_hash, condition)
         if is_temporary(f"/{found.key}"):  # no other program writes these
             await self._objects.delete([found.key])
         else:
             await self._delete_copied([found], found.key, key, None)
         await self._keep_parent(found.key)
+
+    async def _copy(
+        self, source: Stored, key: str, on_new_hash: OnNewHash | None, condition: Condition | None = None
+    ) -> None:
+        content_hash = await self._objects.copy(source, key, condition=condition)
+        if on_new_hash is None:
+            return
+        with suppress(AlluxioError):  # the copy is done; with an unknown hash, it only looks replaced later
+            if content_hash is None:
+                there = await self._objects.head(key)
+                content_hash = there.content_hash if there and there.length_bytes == source.length_bytes else None
+            if content_hash not in (None, source.content_hash):
+                is_opaque = source.is_hash_opaque or await self._objects.writes_opaque_hashes(key)
+                on_new_hash(source, Stored(key, source.length_bytes, None, content_hash, is_opaque))
 
     # --- directories -----------------------------------------------------------------------------------------------
 
@@ -408,7 +427,9 @@ class ObjectUfs(Ufs):
     async def is_rename_under_way(self, source: str, target: str) -> bool:
         return await self._objects.head(_sign_of_rename(key_of(source), _writable(target))) is not None
 
-    async def rename_directory(self, source: str, target: str, *, confirm: Confirm | None = None) -> None:
+    async def rename_directory(
+        self, source: str, target: str, *, confirm: Confirm | None = None, on_new_hash: OnNewHash | None = None
+    ) -> None:
         """Move a directory with its content; continues an interrupted move of the same directory.
 
         First everything is copied. Then exactly these versions are deleted, since other programs may write to the old
@@ -435,7 +456,7 @@ class ObjectUfs(Ufs):
             async for page in self._objects.pages(_below(old)):
                 await _ask(confirm)
                 copied += page.objects
-                await self._copy_all(old, new, page.objects, goes_on)
+                await self._copy_all(old, new, page.objects, goes_on, on_new_hash)
         except NotLeader:
             raise  # the next leader continues
         except AlluxioError:
@@ -489,7 +510,9 @@ class ObjectUfs(Ufs):
             await _ask(confirm)
             await self._objects.delete(keys[begin : begin + DELETED_AT_ONCE])
 
-    async def _copy_all(self, old: str, new: str, objects: Sequence[Stored], goes_on: bool) -> None:
+    async def _copy_all(
+        self, old: str, new: str, objects: Sequence[Stored], goes_on: bool, on_new_hash: OnNewHash | None = None
+    ) -> None:
         async def copy(found: Stored) -> None:
             target = new + found.key[len(old) :]
             there = await self._objects.head(target) if goes_on else None
@@ -499,7 +522,7 @@ class ObjectUfs(Ufs):
                     "interrupted. Move that object elsewhere, and rename again."
                 )
             if there is None or not _is_same(found, there):
-                await self._objects.copy(found, target)
+                await self._copy(found, target, on_new_hash)
 
         # Services that store objects in a file system create no marker for a folder that already has content.
         for found in objects:

@@ -127,8 +127,13 @@ class Objects(ABC):
         """
 
     @abstractmethod
-    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
-        """Copy an object with its attributes, replacing one with the target's key. Raises ConditionFailed."""
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
+        """Copy an object with its attributes, replacing one with the target's key.
+
+        Returns the content hash of the copy, None if the reply has none.
+
+        Raises:   ConditionFailed.
+        """
 
     @abstractmethod
     async def delete(self, keys: Sequence[str]) -> None:

@@ -345,18 +345,19 @@ class ObstoreObjects(Objects):
     ) -> UfsWriter:
         return _Writer(self, key, attributes)
 
-    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         if condition is not None and (condition != ABSENT or not is_path(source.key)):
             await self._compare_instead(target, condition)
         if self._unusual_keys is not None and not is_path(source.key):
             await self._unusual_keys.copy(source, target)
-            return
+            return None
         try:
             await self._copy_path(source, target, overwrite=condition != ABSENT)
         except AlreadyExists:
             there = await self.head(target)  # obstore repeats a request whose reply was lost
             if there is None or not await self.is_copy(source, there):
                 raise ABSENT.failure(f"{self._place.bucket}/{target}") from None
+        return None
 
     async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
         await self._call(obstore.copy_async(await self._store(), source.key, target, overwrite=overwrite), source.key)

@@ -160,7 +160,9 @@ class S3Requests(Protocol):
     async def complete_upload(
         self, key: str, upload_id: str, tags: Sequence[str], condition: Condition | None = None
     ) -> str | None: ...
-    async def copy_whole(self, source: Stored, target: str, condition: Condition | None, **arguments: Any) -> None: ...
+    async def copy_whole(
+        self, source: Stored, target: str, condition: Condition | None, **arguments: Any
+    ) -> str | None: ...
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
 
 
@@ -275,12 +277,13 @@ async def copy_object(
     condition: Condition | None,
     *,
     can_copy_parts: bool,
-) -> None:
+) -> str | None:
     """Copy an object within its bucket, replacing one with the target's key. No data passes through this machine.
 
     One request copies an object of up to 5 GiB. Larger ones are copied in parts, several at a time. So are those that
     were uploaded here in parts, since they keep their content hash that way. Services have different limits for copies
     in one request, and some cannot copy parts: if one of the two is refused, the other is tried.
+    Returns the content hash of the copy.
 
     Raises:   AlreadyExists: the object changed meanwhile.  ConditionFailed: for the target.
     """
@@ -291,9 +294,9 @@ async def copy_object(
     if length_bytes > limits.copied_max_bytes or limits.is_uploaded_here(length_bytes, source.content_hash):
         preferred, fallback = _copy_parts, _copy_whole
     try:
-        await preferred(objects, limits, source, target, condition)
+        return await preferred(objects, limits, source, target, condition)
     except (NotOffered, InvalidArgument):
-        await fallback(objects, limits, source, target, condition)
+        return await fallback(objects, limits, source, target, condition)
 
 
 def _condition(source: Stored) -> dict[str, str]:
@@ -302,10 +305,10 @@ def _condition(source: Stored) -> dict[str, str]:
 
 async def _copy_whole(
     objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
-) -> None:
+) -> str | None:
     request = functools.partial(objects.copy_whole, source, target, condition)
     try:
-        await request(**_condition(source))
+        return await request(**_condition(source))
     except NotOffered:
         if source.content_hash is None:
             raise
@@ -313,12 +316,12 @@ async def _copy_whole(
         found = await objects.head(source.key)
         if found is None or found.content_hash != source.content_hash:
             raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.") from None
-        await request()
+        return await request()
 
 
 async def _copy_parts(
     objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
-) -> None:
+) -> str | None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
     upload_id = await objects.begin_upload(target, await objects.attributes_of(source.key, about, with_tags=True))
@@ -366,6 +369,7 @@ async def _copy_parts(
         if found is None or found.length_bytes != source.length_bytes:
             there = "nothing" if found is None else f"{found.length_bytes} bytes"
             raise UfsError(f"The copy {target} of {source.key} has {there} instead of {source.length_bytes} bytes.")
+    return content_hash
 
 
 async def _about(objects: S3Requests, source: Stored) -> tuple[dict[str, Any], int | None]:

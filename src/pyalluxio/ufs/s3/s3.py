@@ -353,24 +353,26 @@ class S3Objects(ObstoreObjects):
         limits = self._service.limits
         return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max, attributes)
 
-    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._store()
-        await copy_object(
+        return await copy_object(
             self, self._service.limits, source, target, condition, can_copy_parts=self._service.copies_parts
         )
 
-    async def copy_whole(self, source: Stored, target: str, condition: Condition | None, **arguments: Any) -> None:
-        """Copy an object with one request."""
+    async def copy_whole(
+        self, source: Stored, target: str, condition: Condition | None, **arguments: Any
+    ) -> str | None:
+        """Copy an object with one request; return the content hash of the copy."""
 
         async def find_own() -> str | None:
             there = await self.head(target)
             return there.content_hash if there is not None and await self.is_copy(source, there) else None
 
         arguments |= {"CopySource": self.place_of(source.key), **self.encryption}
-        if condition is None:
-            await self.ask("copy_object", source.key, Key=target, **arguments)
-        else:
-            await self._writes.write("copy_object", target, condition, find_own, **arguments)
+        if condition is not None:
+            return await self._writes.write("copy_object", target, condition, find_own, **arguments)
+        reply = await self.ask("copy_object", source.key, Key=target, **arguments)
+        return str(reply.get("CopyObjectResult", {}).get("ETag", "")).strip('"') or None
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""
