@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from types import TracebackType
 from typing import Any, TypeVar, cast
@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.tx import INODES, TABLES, Table
+from pyalluxio.master.state.tx import EDGES, INODES, TABLES, Table
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -110,6 +110,17 @@ class DictTx:
         inodes = [inode for _, inode in islice(self.scan(INODES, start), count + 1)]
         next_id = inodes.pop().id if len(inodes) > count else None
         return [inode for inode in inodes if inode.persistence_state != PERSISTED], next_id
+
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
+        count, edges = 0, self.scan(EDGES, (directory_id, after + "\0"), (directory_id + 1, ""))
+        for file, ((_, name), child_id) in zip(files, edges, strict=False):
+            inode = cast(Inode, self.get(INODES, child_id))
+            if (name, inode.ufs_fingerprint) != file or inode.persistence_state != PERSISTED:
+                break
+            if attribute in (inode.xattr or ()):
+                break
+            count += 1
+        return count
 
     def commit(self) -> frozenset[int]:
         dirty = frozenset(self._changes.get(INODES.name, ()))

@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio.errors import StorageUnavailable, UfsError
 from pyalluxio.journal import codec
-from pyalluxio.journal.entries import AddMountPointEntry
+from pyalluxio.journal.entries import NOT_PERSISTED, AddMountPointEntry, UpdateInodeEntry
 from pyalluxio.journal.node import EntryKind
 from pyalluxio.master.commit.touched_paths import PATHS_MAX, TouchedPaths
 from pyalluxio.master.namespace.path_times import Descendants
@@ -23,13 +23,14 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.sync_tree import Area, Differences, Part
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.ufs import interface
+from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.ufs.interface import TreePage, UfsStatus, UnsortedListing
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.memory_ufs import MemoryUfs
 from tests.scale import rounds
 from tests.unit.master.master_harness import MUST_CACHE, Disk, Harness, MemoryStorage
 from tests.unit.master.namespace import Namespace
-from tests.unit.master.trees import FINGERPRINT, directory_status, file_status, load, persisted_tree
+from tests.unit.master.trees import FINGERPRINT, directory_status, file_status, inode, load, persisted_tree
 
 REWRITTEN = FINGERPRINT.replace("CONTENT_HASH|h", "CONTENT_HASH|i")
 
@@ -67,6 +68,27 @@ def test_both_sides_count(namespace: Namespace) -> None:
     found, _ = compare(namespace, Area("/", recursive=False), listing)
     assert [each.at for each in found.to_apply] == ["changed", "new"]
     assert found.unclear == ["gone"]
+
+
+def test_skipping_unchanged_files_hides_no_difference(namespace: Namespace, monkeypatch: pytest.MonkeyPatch) -> None:
+    files = [*(f"{name}{number:02}" for name in ("a-", "b", "c.") for number in range(20)), "b10" + "x" * 600]
+    stored = {name: file_status(name) for name in files} | {f"{name}/": directory_status(name) for name in ("a", "c")}
+    load(namespace, "/", *stored.values())
+    load(namespace, "/c", *(file_status(name) for name in files))
+    stored |= {f"c/{name}": file_status(name) for name in files}
+    namespace.file("/b05-own")
+    namespace.emit(UpdateInodeEntry(id=inode(namespace, "/c/a-15").id, xattr={AS_OF: b"1"}))
+    namespace.emit(UpdateInodeEntry(id=inode(namespace, "/c/c.15").id, persistence_state=NOT_PERSISTED))
+    area, skips = Area("/", recursive=True), sync_tree.SKIPPED_MIN
+    listings = [{at: status for at, status in stored.items() if at != gone} for gone in ("a/", *files[::3])]
+    listings += [stored | {name: file_status(name, fingerprint=REWRITTEN)} for name in files[::3]]
+    listings += [stored | {f"{name}+": file_status(f"{name}+")} for name in files[::3]]
+    for listing in listings:
+        results = []
+        for least in (skips, len(listing)):
+            monkeypatch.setattr(sync_tree, "SKIPPED_MIN", least)
+            results.append(compare(namespace, area, Part(sorted(listing.items()), "", None))[0])
+        assert results[0] == results[1]
 
 
 def test_mount_points_are_left_alone(namespace: Namespace) -> None:

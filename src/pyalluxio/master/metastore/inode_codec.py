@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from pyalluxio.journal.entries import LOST, NOT_PERSISTED, TO_BE_PERSISTED, TtlAction
+from pyalluxio.journal.entries import LOST, NOT_PERSISTED, PERSISTED, TO_BE_PERSISTED, TtlAction
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import Inode
@@ -101,6 +101,12 @@ def _file_fields(
 def may_be_unpersisted(data: bytes) -> bool:
     """Return False if a record is certainly that of a persisted inode, without decoding it."""
     return _UNPERSISTED.search(data) is not None
+
+
+def is_persisted_as(data: bytes, fingerprint: str) -> bool:
+    """Return whether a record is that of a persisted inode with this fingerprint, without making the inode."""
+    record = InodeRecord.FromString(data)
+    return record.ufs_fingerprint == fingerprint and record.persistence_state == PERSISTED
 
 
 def decode(data: bytes) -> Inode:

@@ -18,7 +18,7 @@ import os
 import struct
 import threading
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from types import TracebackType
@@ -28,9 +28,9 @@ import lmdb
 
 from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.journal.entries import PERSISTED
-from pyalluxio.master.metastore.inode_codec import may_be_unpersisted
+from pyalluxio.master.metastore.inode_codec import is_persisted_as, may_be_unpersisted
 from pyalluxio.master.metastore.store_reserve import StoreReserve
-from pyalluxio.master.metastore.table_codec import CODECS
+from pyalluxio.master.metastore.table_codec import CODECS, TEXT_BYTES_MAX
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import COUNTERS, EDGES, INODES, MOUNTS, TABLES, StoreFailed, Table
 from pyalluxio.wire.open_files import using_reserve
@@ -358,6 +358,22 @@ class LmdbReadTx:
                 if may_be_unpersisted(record) and (inode := codec.decode(record)).persistence_state != PERSISTED:
                     inodes.append(inode)
         return inodes, None
+
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
+        head, last, unwanted = CODECS[INODES.name].key(directory_id), after.encode(), attribute.encode()
+        get, inodes, count = self._transaction.get, self._databases[INODES.name], 0
+        with self._transaction.cursor(db=self._databases[EDGES.name]) as cursor:
+            # The keys of long names are truncated, so they never match.
+            if len(last) > TEXT_BYTES_MAX or not cursor.set_key(head + last) or not cursor.next():
+                return 0
+            for (name, fingerprint), (key, child) in zip(files, cursor.iternext(), strict=False):
+                if key != head + name.encode(errors="surrogatepass"):
+                    break
+                record = get(child[:8], None, inodes)
+                if record is None or unwanted in record or not is_persisted_as(record, fingerprint):
+                    break
+                count += 1
+        return count
 
     def close(self) -> None:
         self._transaction.abort()

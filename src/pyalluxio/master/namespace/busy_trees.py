@@ -113,7 +113,7 @@ class BusyTrees:
         top          its mount point
         confirmed_s  when the storage was last asked about it
         """
-        tree = self._tree_of(path, top)
+        tree = self.tree_of(path, top)
         if tree is not None and (now_s < tree.began_s + tree.round_s or self._next_round(tree, now_s)):
             tree.count(path)
             return tree
@@ -121,7 +121,8 @@ class BusyTrees:
             return None
         return self._count_expiring(_above(path, top), now_s, age_s)
 
-    def _tree_of(self, path: str, top: str) -> Tree | None:
+    def tree_of(self, path: str, top: str) -> Tree | None:
+        """Return the busy tree that contains a path."""
         while self.trees and len(path) > len(top):
             path = path[: path.rfind("/")] or paths.ROOT
             if (tree := self.trees.get(path)) is not None:

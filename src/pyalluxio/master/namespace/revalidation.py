@@ -179,8 +179,16 @@ class Revalidation:
 
     def use_known(self, path: str, top: str, ages: Ages) -> bool:
         """Count the use of a path, and return whether its status is young enough, provided that it exists."""
-        now_s, confirmed_s = self.now_s(), self._times.confirmed_s(path, top)
-        if confirmed_s <= self._times.since_s(path, Descendants.NONE, now_s - ages.known_s):
+        now_s, tree = self.now_s(), self.busy.tree_of(path, top)
+        since_s = self._times.since_s(path, Descendants.NONE, now_s - ages.known_s)
+        # The usual case of an epoch: the tree's own listing confirms the file, and nothing is due.
+        is_calm = (
+            tree is not None and tree.age_s == ages.known_s and now_s < min(tree.due_s, tree.began_s + tree.round_s)
+        )
+        if tree is not None and is_calm and self._times.listed_s(path, tree.path) > since_s:
+            tree.count(path)
+            return True
+        if (confirmed_s := self._times.confirmed_s(path, top)) <= since_s:
             return False
         self._use(path, top, ages, now_s, confirmed_s)
         return True

@@ -195,6 +195,11 @@ class SyncTimes:
             kinds = _OF_HIGHER
         return confirmed_s
 
+    def listed_s(self, path: str, directory: str) -> float:
+        """Return when a path was last in the recursive listing of a directory above it; at most `confirmed_s`."""
+        spans = self._spans.get((directory, True))
+        return _asked_s(spans, path[len(directory) + (directory != paths.ROOT) :]) if spans else NEVER_S
+
     def confirmed_upto(self, directory: str, top: str, after: str, since_s: float, *, recursive: bool) -> str:
         """Return how far a listing from behind `after` has evidence later than `since_s`: `after` itself up to END."""
         sources = list(self._listings_of(directory, top, recursive=recursive))

@@ -8,7 +8,8 @@ listing: nothing is deleted because of a listing alone.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from typing import cast
 
 from msgspec import Struct, field
 
@@ -27,13 +28,15 @@ from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.tx import EDGES
-from pyalluxio.ufs.key_order import LAST
+from pyalluxio.master.state.tx import EDGES, View
+from pyalluxio.ufs.attributes import AS_OF
+from pyalluxio.ufs.key_order import LAST, before_by_name
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
 # Of one step, which may take 10 ms. An inode takes about 15 us to read, and 80 us to write.
 COMPARED_AT_ONCE = 250
 WRITTEN_AT_ONCE = 100
+SKIPPED_MIN = 8  # unchanged files that are worth a new walk behind them
 _RESERVED = ".alluxio"  # in every temporary name
 
 Found = tuple[str, FoundStatus]  # with its position
@@ -117,6 +120,7 @@ class _Comparison:
         self._area = area
         self._part = part
         self._index = 0
+        self._skips_from = 0  # the index from which on a run of unchanged files is looked for
         self._last = part.after
         self._mounts = [f"{paths.relative(each.path, area.path)}/" for each in context.mounts.below(area.path)]
         # A directory whose content is not compared.
@@ -137,7 +141,9 @@ class _Comparison:
         walk = KeyOrderWalk(context.tx, top.id, after, recursive=area.recursive)
         found, upto = part.found, part.upto
         here = walk.next()
-        for _ in range(COMPARED_AT_ONCE):
+        left = COMPARED_AT_ONCE
+        while left > 0:
+            left -= 1
             if here is not None and upto is not None and here[0] > upto:
                 here = None
             there = found[self._index] if self._index < len(found) else None
@@ -158,11 +164,46 @@ class _Comparison:
             if not at.startswith(self._hidden):
                 self._leave(at)
                 self._compare(at, inode, status)
+                if inode is not None and status is not None and (count := self._skip_unchanged(context, inode)):
+                    left -= count // 4 + SKIPPED_MIN
+                    walk = KeyOrderWalk(context.tx, top.id, self._last, recursive=area.recursive)
             if inode is not None:
                 if inode.is_directory and area.recursive and not at.startswith(self._hidden):
                     walk.enter(at, inode)
                 here = walk.next()
         return False
+
+    def _skip_unchanged(self, context: ReadContext, file: Inode) -> int:
+        """Skip the unchanged files that follow one in its directory; return their number.
+
+        A busy tree is compared every minute, and nearly all of it is unchanged.
+        """
+        found, first = self._part.found, self._index
+        if file.is_directory or first < self._skips_from or first + SKIPPED_MIN > len(found):
+            return 0
+        above = self._last.removesuffix(file.name)
+        if _split(found[first + SKIPPED_MIN - 1][0])[0] != above:
+            return 0
+        self._skips_from = first + 4 * SKIPPED_MIN
+        # A directory `a` comes before the file `a-b` by name, and would be skipped with it.
+        if any(
+            name != file.name and context.tx.get(EDGES, (file.parent_id, name)) for name in before_by_name(file.name)
+        ):
+            return 0
+
+        def files() -> Iterator[tuple[str, str]]:
+            for at, status in found[first : first + 4 * COMPARED_AT_ONCE]:
+                if status.is_directory or not status.fingerprint or at != above + status.name:
+                    return
+                yield status.name, status.fingerprint
+
+        count = cast(View, context.tx).count_stored(file.parent_id, file.name, files(), AS_OF)
+        if count:
+            self._index += count
+            self._last = found[self._index - 1][0]
+        if count >= SKIPPED_MIN:
+            self._skips_from = self._index
+        return count
 
     def _leave(self, at: str) -> None:
         """Note the directories that do not contain a position: all their children were seen, if they are readable."""

@@ -8,7 +8,7 @@ Rule 3: only the transaction itself sees its writes before the commit.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from types import TracebackType
 from typing import Any, Generic, Protocol, TypeVar
 
@@ -147,6 +147,15 @@ class View(ReadTx, Protocol):
         """Return some inodes that are not persisted, from the id `start` on, and the id to continue at; None: the end.
 
         It costs about as much as reading `count` inodes, and skips persisted ones much faster than a scan does.
+        """
+
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
+        """Return how many of the children behind the name `after` are these `files`, in this order, and persisted.
+
+        It is several times as fast as reading them, and may stop early.
+
+        files      names and fingerprints
+        attribute  an extended attribute that the files must not have
         """
 
     def __enter__(self) -> View: ...
