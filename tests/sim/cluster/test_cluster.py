@@ -19,11 +19,13 @@ from collections.abc import Awaitable, Callable, Iterator
 
 import pytest
 
+from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.scale import IS_FULL
 from tests.sim.checker import Violation
 from tests.sim.cluster import damage, leaks, shared, truth
 from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
 from tests.sim.cluster.cluster import SETTLED, Cluster
+from tests.sim.cluster.history import Content
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 
@@ -142,6 +144,32 @@ def test_the_known_leak_of_overflowed_blocks_is_still_there() -> None:
     cluster = _DeletionBeforeFailover(1)
     cluster.run()
     assert cluster.known_faults == {leaks.ORPHANED_BLOCK}
+
+
+class _DamageBesideOverflow(Cluster):
+    """The only replica of a waiting file is damaged, and its block has overflowed into the bucket, too."""
+
+    async def _make_trouble(self) -> None:
+        await self._as_admin(self._write_and_damage)
+
+    async def _write_and_damage(self, admin: Client) -> None:
+        data = self.new_version(1000)
+        with admin.making(self.history.begin("/a/0", "ASYNC_THROUGH", Content(data))):
+            await admin.fs.write_bytes(
+                "/a/0", data, overwrite=True, write_type="ASYNC_THROUGH", persistence_wait_ms=5000
+            )
+        (block_id,) = self.data_checker.inodes["/a/0"].block_ids
+        self.bucket.store(key := overflow_path("main", block_id), data)
+        for disk in self.disks.by_host.values():
+            self.damage._flip(disk, block_id)
+        assert self.checker.seen["fault: bit flipped"] == 1
+        assert await admin.read_whole("/a/0") == data
+        self.bucket.remove(key)
+
+
+def test_a_damaged_replica_is_mended_from_its_overflowed_copy() -> None:
+    """The file could be neither read nor persisted, although the bucket had its bytes."""
+    _DamageBesideOverflow(1).run()
 
 
 class _LostReply(Cluster):

@@ -142,6 +142,8 @@ class Mender:
                 sources.append((f"worker {worker}", partial(self._from_worker, block_id, worker), False))
         if info.persistenceState == "PERSISTED":
             sources.append(("the under storage", partial(self._from_storage, block_id, info), True))
+        elif info.persistenceState == "TO_BE_PERSISTED":
+            sources.append(("its overflowed copy", partial(self._from_overflow, block_id, info), False))
         return sources
 
     async def _mend_from(
@@ -193,6 +195,12 @@ class Mender:
     async def _from_storage(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:
         offset = sequence_number(block_id) * info.blockSizeBytes + begin
         async with await self._ufs_blocks.open(block_id, info.mountId, info.ufsPath, offset, end - begin) as source:
+            self._metrics.add(counters.BYTES_READ_PER_UFS, end - begin, source.mount_uri)
+            return await source.read(end - begin)
+
+    async def _from_overflow(self, block_id: BlockId, info: Any, begin: int, end: int) -> bytes:
+        """Read a block that its writer has put into the under storage, too, because a worker had no space."""
+        async with await self._ufs_blocks.open(block_id, info.mountId, "", begin, end - begin) as source:
             self._metrics.add(counters.BYTES_READ_PER_UFS, end - begin, source.mount_uri)
             return await source.read(end - begin)
 
