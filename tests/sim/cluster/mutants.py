@@ -141,8 +141,15 @@ def pins_forgotten_at_restart() -> list[Change]:
 
 @mutant(f"{WRONG_READ}|{BROKEN_PROMISE}|cannot be read", "fill_disk")
 def short_write_ignored() -> list[Change]:
-    """A disk that fills up takes only a part of a chunk, and the worker continues behind the whole chunk."""
-    return [(local_blocks, "write_all", lambda *arguments: local_blocks.os.pwrite(*arguments))]
+    """A disk that fills up takes a part of a chunk or none, and the worker continues behind the whole chunk."""
+
+    def write_all(descriptor: int, data: bytes | memoryview, offset: int) -> None:
+        with suppress(OSError):
+            local_blocks.os.pwrite(descriptor, data, offset)
+        if local_blocks.os.fstat(descriptor).st_size < offset + len(data):
+            local_blocks.os.ftruncate(descriptor, offset + len(data))  # or the commit would notice the short file
+
+    return [(local_blocks, "write_all", write_all)]
 
 
 @mutant(WRONG_READ, "change_bucket")
