@@ -31,7 +31,7 @@ from pyalluxio.errors import DataLoss, Unavailable
 PIECE_BYTES = 16 << 10
 SPAN_BYTES = 128 << 10  # workers and remote readers must agree on it
 # A large read is verified in steps of this size, each while its bytes are still in the processor's cache.
-STEP_BYTES = 256 << 10
+STEP_BYTES = 1 << 20
 FOLDER = ".checksums"
 ATTRIBUTE = "user.crc32c"
 # ext4 has one page for all attributes of a file. This is the record of a block of nearly 8 MB.

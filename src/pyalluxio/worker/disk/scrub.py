@@ -16,7 +16,6 @@ from typing import NamedTuple
 
 from pyalluxio.errors import AlluxioError, DataLoss
 from pyalluxio.ids import BlockId
-from pyalluxio.wire.checksums import STEP_BYTES
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import checksums_of
 from pyalluxio.worker.disk.local_blocks import BlockReader, LocalBlocks
@@ -28,6 +27,8 @@ log = logging.getLogger(__name__)
 FIRST_AFTER_S = 60.0
 # Opening a block costs about as much as reading so many bytes, so a smaller one counts as this large.
 BLOCK_BYTES_MIN = 128 << 10
+# Other calls run between two reads of this size.
+STEP_BYTES = 256 << 10
 # Shorter pauses are added up.
 PAUSE_S_MIN = 0.1
 
