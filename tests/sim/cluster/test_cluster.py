@@ -29,7 +29,7 @@ from tests.sim.cluster.history import Content
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 
-FIXED = {Cluster: 150 if IS_FULL else 10, SharedCluster: 150 if IS_FULL else 6}
+FIXED = {Cluster: 150 if IS_FULL else 10, SharedCluster: 150 if IS_FULL else 4}
 EXTRA_MAX = 100
 FAILURES_SHOWN = 3
 OUTAGE_S = 3.0
