@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from pyalluxio.errors import NotFound, Unavailable
+from pyalluxio.errors import DataLoss, NotFound, Unavailable
 from pyalluxio.ids import BlockId, block_id
+from pyalluxio.wire.checksums import PIECE_BYTES
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk.blocks import UNWRITTEN_S_MAX, FoundBlock, unwritten
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.store import DirectorySpec
@@ -47,6 +49,33 @@ async def test_a_block_cut_short_by_a_power_failure_is_dropped(tmp_path: Path) -
         assert {block.block_id for block in blocks.store.blocks()} == {B, C}
         assert {file.name for file in (tmp_path / "alluxioworker").iterdir() if file.is_file()} == {str(B), str(C)}
         blocks.close()
+
+
+async def test_an_only_copy_that_is_cut_outlives_a_restart(tmp_path: Path) -> None:
+    """Its other pieces exist nowhere else. A copy from the under storage is deleted."""
+    content = os.urandom(3 * PIECE_BYTES)
+    directory = TierDirectory(DirectorySpec(0, "SSD", "SSD", 1 << 20), str(tmp_path))
+    (tmp_path / ".worker").write_text('{"format": 3}')
+    with closing(LocalBlocks.open([directory], ".tmp_blocks", 1024)) as blocks:
+        for block in (A, B):
+            await blocks.create(session := new_session(), block, len(content), pin=block == A)
+            with closing(blocks.open_writer(session, block)) as writer:
+                await writer.write(content)
+            await blocks.commit(session, block, checksums=writer.checksums)
+            os.truncate(tmp_path / str(block), 2 * PIECE_BYTES + 5)
+    async with running_master() as (master, link):
+        master.lengths = dict.fromkeys((A, B), len(content))
+        with closing(LocalBlocks.open([directory], ".tmp_blocks", 1024, boot_s=time.time() + 60)) as blocks:
+            await LengthCheck(blocks, lengths_of(link)).look()
+            assert [(block.block_id, block.length_bytes) for block in blocks.store.blocks()] == [(A, len(content))]
+            assert blocks.store.directories[0].committed_bytes == len(content)
+            assert await blocks.open_for_client(A) is None
+            reader = await blocks.open_reader(A, len(content))
+            assert reader is not None
+            with closing(reader):
+                assert await reader.read(0, 2 * PIECE_BYTES) == content[: 2 * PIECE_BYTES]
+                with pytest.raises(DataLoss):
+                    await reader.read(2 * PIECE_BYTES, 1)
 
 
 def test_only_what_the_host_may_have_had_in_memory_is_doubted() -> None:

@@ -32,7 +32,7 @@ from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.wire.checksums import Checksums
 from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_io import Mend, ReadFile, checksums_of, despite_full_disk, failed, write_all
-from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, FoundBlock, OpenBlock, unwritten
+from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.disk.waiting_writers import WaitingWriters
@@ -526,9 +526,9 @@ class LocalBlocks:
         return True
 
     async def require_length(self, block_id: BlockId, length_bytes: int) -> None:
-        """Delete a block whose length differs from the master's record."""
+        """Delete a block whose length differs from the master's record, unless it is the rest of an only copy."""
         block = self.store.committed(block_id)
-        if block is not None and block.length_bytes != length_bytes:
+        if block is not None and block.length_bytes != length_bytes and not await self._keep_cut(block, length_bytes):
             log.error(
                 "Deleting block %d in %s: it has %d of %d bytes, probably because the host crashed",
                 block_id,
@@ -538,6 +538,26 @@ class LocalBlocks:
             )
             self.counts.lost += 1
             await self.remove(block_id)
+
+    async def _keep_cut(self, block: CommittedBlock, length_bytes: int) -> bool:
+        """Keep a short block that a client wrote, if its checksums can tell the pieces that are left."""
+        if block.length_bytes > length_bytes or not self.store.has_creation_pin(block.block_id):
+            return False
+        try:
+            reader = await self.open_reader(block.block_id, is_use=False)
+        except BlockUnreadable:
+            return False  # or the worker would never begin to serve
+        if reader is None:
+            return False
+        reader.close()
+        checksums, found_bytes = reader.file.checksums, block.length_bytes
+        if not found_bytes or checksums is None or checksums.length_bytes != length_bytes:
+            return False
+        if (evicted := self.store.lengthen(block, length_bytes)) is None:
+            return False
+        self._delete(evicted)
+        log.error("%s has %d of %d bytes. It stays, as it may be the only copy", reader.path, found_bytes, length_bytes)
+        return True
 
     def _drop_damaged(self, block: CommittedBlock) -> None:
         if self.store.committed(block.block_id) is not block:

@@ -7,8 +7,9 @@ Such a file exists, but its end is missing. Only the master knows the length, so
 - about every other block that was found at the start: when a client on this host wants to open its file, and in the
   background, since the disk may come from another host, or the file may have been truncated.
 
-A block of another length is deleted, so that clients get another copy. Python masters return thousands of lengths in
-one answer. Official masters are asked for each one separately.
+A block of another length is deleted, so that clients get another copy; one that may be the only copy stays, and its
+missing pieces count as damaged. Python masters return thousands of lengths in one answer. Official masters are asked
+for each one separately.
 """
 
 from __future__ import annotations

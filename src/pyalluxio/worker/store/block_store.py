@@ -172,6 +172,17 @@ class BlockStore:
         self._insert(block_id, length_bytes, directory)
         return True
 
+    def lengthen(self, block: CommittedBlock, length_bytes: int) -> list[Evicted] | None:
+        """Give a pinned block that was adopted with a cut file its real length; None, and no change, if it cannot."""
+        if self._committed.get(block.block_id) is not block or not self.has_creation_pin(block.block_id):
+            return None
+        directory, more_bytes = self._directories[block.location], length_bytes - block.length_bytes
+        evicted = self._evict(directory, more_bytes)
+        if evicted is not None:
+            directory.committed_bytes += more_bytes
+            block.length_bytes = length_bytes
+        return evicted
+
     def has_room(self, location: Location, length_bytes: int) -> bool:
         """Return whether `length_bytes` fit into a directory without eviction."""
         return length_bytes <= self._directories[location].available_bytes
