@@ -426,3 +426,4 @@ async def test_a_verifying_load_has_every_replica_scrubbed(workers: Workers) -> 
         assert sorted(workers.verified) == sorted([("w1", mended), ("w1", lost), ("w1", only), ("w2", only)])
         assert sorted(failure["path"] for failure in found["failures"]) == sorted([stored[1], "/a/only"])
         assert (found["mProcessedFileCount"], found["verifiedByteCount"], found["mendedBlockCount"]) == (3, 1, 1)
+        assert "The blocks on w3:" in found["mFailureReason"]["message"]

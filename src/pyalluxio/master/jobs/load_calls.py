@@ -62,7 +62,8 @@ class LoadCalls:
         request = pb.LoadRequest(blockIdsToVerify=block_ids, options=pb.UfsReadOptions(tag="", position_short=False))
         answer = await self._call(address, request, timeout_s or LOAD_TIMEOUT_S)
         failures = {status.block.block_id: status.message for status in answer.block_status}
-        return Verified(answer.verifiedBytes, answer.mendedBlocks, failures)
+        missing = {status.block.block_id for status in answer.block_status if status.code == Status.NOT_FOUND}
+        return Verified(answer.verifiedBytes, answer.mendedBlocks, failures, missing)
 
     async def _call(self, address: str, request: Any, timeout_s: float) -> Any:
         channel = self._channels.get(address)

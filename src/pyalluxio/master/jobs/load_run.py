@@ -229,6 +229,7 @@ class LoadRun:
                 if not work.begin_next_pass(dispatcher.unreachable):
                     self._check_copies()
                     self._check_kept(evicted_count)
+                    work.problem = work.problem or self._scrub.problem
                     return
         finally:
             dispatcher.remove(work)

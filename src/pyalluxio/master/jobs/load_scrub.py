@@ -1,14 +1,14 @@
 """The first step of a load that verifies: the workers compare the blocks that they have with their checksums.
 
 It covers every replica of the files below a path, also of those that are not in the under storage. The workers mend
-what they can. Official and older workers verify nothing, and a worker that does not answer is left out.
+what they can. Official and older workers verify nothing. A worker that does not answer is left out, and named.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import NamedTuple
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
@@ -28,6 +28,7 @@ log = logging.getLogger(__name__)
 BATCH_BYTES = 256 << 20
 BATCH_BLOCKS = 500
 DAMAGED_FILES_MAX = 10_000
+NAMED_MAX = 5
 PAUSE_S_MAX = 1.0  # the user may raise the bandwidth meanwhile
 
 
@@ -37,6 +38,7 @@ class Verified(NamedTuple):
     verified_bytes: int
     mended_block_count: int
     failures: dict[int, str]
+    missing: Collection[int] = ()  # those of the failures that have no file
 
 
 class DamagedFile(NamedTuple):
@@ -67,6 +69,18 @@ class LoadScrub:
         self.verified_bytes = 0
         self.mended_block_count = 0
         self.damaged: dict[str, DamagedFile] = {}  # by path
+        self._silent: list[str] = []
+
+    @property
+    def problem(self) -> str:
+        """Why the scrub is incomplete; "" if it is not."""
+        if not self._silent:
+            return ""
+        more = f" and {len(self._silent) - NAMED_MAX} more" if len(self._silent) > NAMED_MAX else ""
+        return (
+            f"The blocks on {', '.join(self._silent[:NAMED_MAX])}{more} were not verified, because there was no "
+            "answer. Check the workers with `alluxio process status`, and run the load again."
+        )
 
     async def run(self, top: str, user: str | None, is_wanted: Callable[[str], bool]) -> None:
         """Scrub the wanted files at and below a path. Raises NotLeader: another master continues."""
@@ -89,6 +103,8 @@ class LoadScrub:
         await self._send_all()
 
     async def _add(self, path: str, inode: Inode) -> None:
+        if inode.persistence_state != PERSISTED and self._registry.blocks.missing.has_file(inode.id):
+            self._note(path, DamagedFile("Neither a worker nor the under storage has one of its blocks.", False))
         size = inode.block_size_bytes
         batch_bytes = min(BATCH_BYTES, self._bandwidth.bytes_per_s or BATCH_BYTES)
         for position, block_id in enumerate(inode.block_ids if inode.completed else ()):
@@ -119,11 +135,21 @@ class LoadScrub:
         except AlluxioError as error:
             log.warning("The blocks of worker %s are not verified: %s", address_of(worker), error)
             self._answers[worker_id] = False
+            self._silent.append(address_of(worker))
             return
         self._bandwidth.spend(reply.verified_bytes)
         self.verified_bytes += reply.verified_bytes
         self.mended_block_count += reply.mended_block_count
         for block_id, reason in reply.failures.items():
-            if block_id in batch.files and len(self.damaged) < DAMAGED_FILES_MAX:
-                path, is_persisted = batch.files[block_id]
-                self.damaged.setdefault(path, DamagedFile(reason, is_persisted))
+            if block_id not in batch.files:
+                continue
+            path, is_persisted = batch.files[block_id]
+            if block_id in reply.missing and (is_persisted or {*self._registry.keepers_of(block_id)} - {worker_id}):
+                log.warning("Worker %s has lost a copy of %s: %s", address_of(worker), path, reason)
+                self.mended_block_count += 1  # the load fetches it again, unless another worker has it
+            else:
+                self._note(path, DamagedFile(reason, is_persisted))
+
+    def _note(self, path: str, damaged: DamagedFile) -> None:
+        if len(self.damaged) < DAMAGED_FILES_MAX:
+            self.damaged.setdefault(path, damaged)

@@ -38,6 +38,7 @@ class Scrubbed(NamedTuple):
 
     verified_bytes: int = 0
     is_mended: bool = False
+    is_missing: bool = False  # the block was here, but its file is not
 
 
 async def scrub(blocks: LocalBlocks, metrics: WorkerMetrics, block_id: BlockId) -> Scrubbed:
@@ -45,9 +46,10 @@ async def scrub(blocks: LocalBlocks, metrics: WorkerMetrics, block_id: BlockId) 
 
     Raises:   DataLoss: a piece cannot be mended; the others are.  Unavailable: one cannot be read or mended now.
     """
+    is_here = blocks.store.committed(block_id) is not None
     reader = await blocks.open_reader(block_id, is_use=False)
     if reader is None:
-        return Scrubbed()
+        return Scrubbed(is_missing=is_here)
     with closing(reader):
         if reader.file.checksums is None:
             checksums = await checksums_of(reader.file.disk, reader.path)

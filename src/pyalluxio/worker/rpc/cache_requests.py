@@ -21,6 +21,7 @@ from msgspec import Struct
 from pyalluxio.errors import (
     AlluxioError,
     BlockAlreadyExists,
+    BlockDoesNotExist,
     Cancelled,
     Internal,
     InvalidArgument,
@@ -142,11 +143,16 @@ class CacheRequests:
         return pb.LoadResponse(status=status, block_status=failures)
 
     async def _verify(self, block_ids: Sequence[int]) -> Any:
-        """Scrub those of the blocks that are here; return what was mended, and each block that is still damaged."""
+        """Scrub those of the blocks that are here; return what was mended, and each block that is still damaged.
+
+        A block whose file is missing fails with NOT_FOUND, after the master has heard that it is no longer here.
+        """
         response = pb.LoadResponse(status=pb.SUCCESS)
         for block_id in block_ids:
             try:
                 scrubbed = await scrub(self._blocks, self._metrics, BlockId(block_id))
+                if scrubbed.is_missing:
+                    raise BlockDoesNotExist(f"The file of block {block_id} is missing or too short on its worker.")
             except AlluxioError as error:
                 response.status = pb.PARTIAL_FAILURE
                 block = pb.Block(block_id=block_id, length=0)
@@ -154,6 +160,8 @@ class CacheRequests:
             else:
                 response.verifiedBytes += scrubbed.verified_bytes
                 response.mendedBlocks += scrubbed.is_mended
+        if response.block_status and self._report_changes is not None:
+            await self._report_changes()
         return response
 
     async def _load_one(self, block: Any) -> AlluxioError | None:
