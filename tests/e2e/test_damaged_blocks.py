@@ -68,6 +68,9 @@ def test_a_damaged_only_copy_is_neither_read_nor_persisted(cluster: Cluster, fs:
     fs.persist("/only", delay_ms=0)
     wait_until(lambda: any("not persisted" in line and "of /only is damaged" in line for line in logs(cluster)), 30)
     assert not (cluster.ufs / "only").exists()
+    wait_until(lambda: any("/only cannot be persisted" in line for line in logs(cluster)), 30)
+    problems = json.loads(cluster.alluxio("info", "doctor", "problems", "--json").stdout)["problems"]
+    assert [each["text"].endswith(": /only.") for each in problems if each["kind"] == "damaged-files"] == [True]
     with fs.open_file("/only") as reader:
         assert reader.pread(0, 50_000) == CONTENT[:50_000]
     assert file.exists()
@@ -84,13 +87,18 @@ def test_a_verifying_load_reports_what_it_found(cluster: Cluster, fs: FileSystem
         fs.write_bytes(f"/set/{name}", CONTENT[:1000], write_type=write_type, recursive=True)
     for name in ("mended", "lost"):
         flip(block_file(cluster, fs, f"/set/{name}"), 0)
+    for name, write_type in (("gone", "MUST_CACHE"), ("again", "CACHE_THROUGH")):
+        fs.write_bytes(f"/set/{name}", CONTENT[:1000], write_type=write_type)
+        block_file(cluster, fs, f"/set/{name}").unlink()
     done = cluster.alluxio("fs", "load", "/set", "--verify")
     assert done.returncode == 1
-    assert "/set: 2,000 cached bytes verified; blocks mended: 1" in done.stderr
-    assert "1 file of /set could not be loaded" in done.stderr
+    assert "/set: 2,000 cached bytes verified; blocks mended: 2" in done.stderr
+    assert "/set/gone: " in done.stderr
+    assert block_file(cluster, fs, "/set/again").read_bytes() == CONTENT[:1000]
+    assert "2 files of /set could not be loaded" in done.stderr
     assert "of /set/lost is damaged" in done.stderr
     assert block_file(cluster, fs, "/set/mended").read_bytes() == CONTENT[:1000]
-    assert "Bytes Verified: 2000B\n\tBlocks Mended: 1" in fs.load_progress("/set", as_json=False)
+    assert "Bytes Verified: 2000B\n\tBlocks Mended: 2" in fs.load_progress("/set", as_json=False)
 
 
 def test_the_scrub_mends_blocks_that_no_reader_verifies(cluster: Cluster, fs: FileSystem) -> None:

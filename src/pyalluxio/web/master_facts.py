@@ -39,6 +39,8 @@ class MasterFacts(Struct, frozen=True):
     persists_fail    whether persisting files has failed recently
     lost_file_count  files that cannot be read, since no worker and no under storage has one of their blocks
     lost_paths       some of these, which the reader may see
+    damaged_count    files that cannot be persisted, since their only copy is damaged
+    damaged_paths    some of these, which the reader may see
     conflict_count   files that met another program's when they were persisted, and are still kept aside
     conflict_paths   where some of them are, as far as the reader may see them
     reverted_count   files that were reverted to their stored version, and whose lost version still exists
@@ -75,6 +77,8 @@ class MasterFacts(Struct, frozen=True):
     persists_fail: bool = False
     lost_file_count: int = 0
     lost_paths: Sequence[str] = ()
+    damaged_count: int = 0
+    damaged_paths: Sequence[str] = ()
     conflict_count: int = 0
     conflict_paths: Sequence[str] = ()
     reverted_count: int = 0

@@ -58,6 +58,7 @@ CASES = {
     "lost-storage": (with_worker(lost_storage={"MEM": ["/mnt/a"]}), "/mnt/a of w1:29999", "Repair"),
     "stuck-calls": ({"stuck_calls": 2}, "2 calls wait for more than 10 s", "Calls"),
     "persists-fail": ({"persists_fail": True}, "could not be written to the under storage", "To be persisted"),
+    "damaged-files": ({"damaged_count": 2, "damaged_paths": ["/d/f"]}, "/d/f and 1 other", "write these files again"),
     "reverted-files": (
         {"reverted_count": 2, "lost_version_paths": [beside("/d/f", 7)]},
         "/d/f and 1 other",

@@ -46,6 +46,7 @@ from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
 from pyalluxio.ufs import ConditionFailed, CreateOptions, Ufs, UfsWriter, attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.reserved_paths import persist_path
+from pyalluxio.wire.checksums import NO_GOOD_COPY
 
 log = logging.getLogger(__name__)
 
@@ -196,6 +197,10 @@ class Persistence:
         """Return why one of these files could not be persisted yet; "" if there was no failure."""
         found = ((file_id, why) for file_id, why in self._reasons.items() if file_id in file_ids)
         return next((f"{self.path_of(file_id)}: {why}" for file_id, why in found), "")
+
+    def damaged_files(self) -> list[int]:
+        """Return the files whose last attempt found a damaged only copy; some may have been deleted since."""
+        return [file_id for file_id, why in self._reasons.items() if NO_GOOD_COPY in why]
 
     def _ended(self, file_id: int, path: str = "", error: object = "") -> None:
         """Record an attempt; the reason why a file cannot be persisted is logged once, however often it is tried."""

@@ -173,6 +173,9 @@ class MasterPages:
             missing = blocks.registry.blocks.missing
             lost = filter(None, (tx.get(INODES, file_id) for file_id in missing.some_files(LOST_EXAMPLES_MAX)))
             lost_paths = sorted(filter(None, map(Listed(context).path_of, lost)))
+            damaged_ids = master.persistence.damaged_files() if is_serving else ()
+            damaged = list(filter(None, (tx.get(INODES, file_id) for file_id in damaged_ids)))
+            damaged_paths = sorted(filter(None, map(Listed(context).path_of, damaged[:LOST_EXAMPLES_MAX])))
             conflicts = unresolved(context)
             conflict_paths = sorted(filter(None, map(Listed(context).path_of, conflicts.examples)))
             has_open_mounts = is_serving and is_open_by_default(context)
@@ -208,6 +211,8 @@ class MasterPages:
             persists_fail=self._persists_fail(now_ms),
             lost_file_count=missing.file_count,
             lost_paths=lost_paths,
+            damaged_count=len(damaged),
+            damaged_paths=damaged_paths,
             conflict_count=conflicts.file_count if is_serving else 0,
             conflict_paths=conflict_paths,
             reverted_count=len(master.lost_files.lost_versions),

@@ -191,6 +191,16 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
             "alluxio fs rm --alluxioOnly, which keeps an older version that the under storage may have.",
             link="/workers",
         )
+    if facts.damaged_count:
+        count = "1 file" if facts.damaged_count == 1 else f"{facts.damaged_count:,} files"
+        names = f": {_named(facts.damaged_paths, facts.damaged_count)}" if facts.damaged_paths else ""
+        yield Problem(
+            "damaged-files",
+            ERROR,
+            f"{count} cannot be persisted, since the only copy of a block is damaged{names}.",
+            "Start a worker that has a replica. If there is none, write these files again, or delete them.",
+            link="/persisting",
+        )
     if facts.reverted_count:
         hidden = facts.lost_version_paths
         count = "1 file was" if facts.reverted_count == 1 else f"{facts.reverted_count:,} files were"

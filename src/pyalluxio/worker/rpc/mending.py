@@ -23,7 +23,7 @@ from weakref import WeakValueDictionary
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.checksums import PIECE_BYTES, Checksums
+from pyalluxio.wire.checksums import NO_GOOD_COPY, PIECE_BYTES, Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
@@ -129,8 +129,7 @@ class Mender:
             raise Unavailable(f"{what}, and cannot be mended now from {obstacle}")
         raise DataLoss(
             f"Block {block_id} of {info.path} is damaged: the piece at byte {damaged[0]} of {file.path} does not match "
-            "its checksum, and neither another worker nor the under storage has a good copy. Start a worker that has "
-            "one, or write the file again."
+            f"its checksum, and {NO_GOOD_COPY}. Start a worker that has one, or write the file again."
         )
 
     def _sources(self, block_id: BlockId, info: Any) -> list[tuple[str, Fetch, bool]]:
