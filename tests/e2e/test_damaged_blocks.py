@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import random
+import re
 import urllib.request
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import DataLoss
+from pyalluxio.wire.checksums import crc32c
 from tests.e2e import cluster as clusters
 from tests.e2e.cluster import HOST, Cluster, ServerProcess
+from tests.odd_service import Answer, Matches, Request, odd_service
+from tests.s3_server import S3Server
 from tests.unit.worker.test_checksums import flip
 from tests.waiting import wait_until
 
@@ -99,6 +105,55 @@ def test_a_verifying_load_reports_what_it_found(cluster: Cluster, fs: FileSystem
     assert "of /set/lost is damaged" in done.stderr
     assert block_file(cluster, fs, "/set/mended").read_bytes() == CONTENT[:1000]
     assert "Bytes Verified: 2000B\n\tBlocks Mended: 2" in fs.load_progress("/set", as_json=False)
+
+
+def in_base64(data: bytes) -> str:
+    return base64.b64encode(crc32c(data).to_bytes(4, "big")).decode()
+
+
+def test_a_verifying_load_compares_large_objects(cluster: Cluster, fs: FileSystem, s3: S3Server) -> None:
+    """Bytes that change before they reach a worker match its checksums. Wrong claims of a storage cost no block."""
+    content, bucket = CONTENT[: (4 << 20) + 1234], s3.new_bucket()
+    claims = {
+        "crc": {"x-amz-checksum-crc32c": in_base64(content), "x-amz-checksum-type": "FULL_OBJECT"},
+        "google": {"x-goog-hash": f"crc32c={in_base64(content)}, md5=unused"},
+        "mistaken": {"x-amz-checksum-crc32c": in_base64(b"other")},
+        "parts": {"x-amz-checksum-crc32c": f"{in_base64(b'other')}-2"},
+        "md5": {},  # at a service that refuses the question for other checksums
+    }
+
+    def is_asked(request: Request) -> bool:
+        return request.headers.get("x-amz-checksum-mode") == "ENABLED"
+
+    def claim(request: Request, answer: Answer) -> Answer:
+        name = request.path.rpartition("/")[2]
+        return Answer(400) if name == "md5" else replace(answer, headers={**answer.headers, **claims[name]})
+
+    def damage(request: Request, answer: Answer) -> Answer:
+        return replace(answer, body=bytes([answer.body[0] ^ 1]) + answer.body[1:])
+
+    def is_download(name: str) -> Matches:
+        return lambda request: request.method == "GET" and request.path.endswith(f"/{name}")
+
+    with odd_service(s3.endpoint) as odd:
+        fs.mount("/b", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint})
+        odd.change(is_asked, claim)
+        for name in claims:
+            block_bytes = (3 << 20) + 7 if name in ("crc", "google", "parts") else 8 << 20
+            fs.write_bytes(f"/b/{name}", content, write_type="THROUGH", block_size_bytes=block_bytes)
+        for name in ("crc", "google", "md5"):
+            odd.change(is_download(name), damage, times=1)
+        lost_count = counter(cluster.worker, "Worker.BlocksLost")
+        done = cluster.alluxio("fs", "load", "/b", "--verify", "--json")
+        assert (done.returncode, json.loads(done.stdout)["mendedBlockCount"]) == (0, 3), done.stderr
+        assert counter(cluster.worker, "Worker.BlocksLost") == lost_count + 3
+        odd.requests.clear()
+        assert [name for name in claims if fs.read_bytes(f"/b/{name}") != content] == []
+        assert not any(odd.seen(is_download(name)) for name in claims)
+        logged = cluster.master.log_text()
+        assert re.findall(r"(\S+) is cached as its under storage sends it", logged) == ["/b/mistaken"]
+        assert "3 large files of /b match" in logged
+        fs.unmount("/b")
 
 
 def test_the_scrub_mends_blocks_that_no_reader_verifies(cluster: Cluster, fs: FileSystem) -> None:

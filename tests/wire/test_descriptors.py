@@ -44,8 +44,13 @@ ADDITIONS = {
     "alluxio.grpc.block.ReadResponse": {"crc32c": 10001, "chunkChecksum": 10002},
     "alluxio.grpc.block.WriteResponse": {"comparesChecksums": 10010},
     "alluxio.grpc.block.Block": {"crc32c": 10001},
-    "alluxio.grpc.block.LoadRequest": {"blockIdsToVerify": 10001},
-    "alluxio.grpc.block.LoadResponse": {"verifiedBytes": 10001, "mendedBlocks": 10002},
+    "alluxio.grpc.block.LoadRequest": {
+        "blockIdsToVerify": 10001,
+        "blockIdsToSum": 10002,
+        "wantsMd5": 10003,
+        "blocksToCompare": 10004,
+    },
+    "alluxio.grpc.block.LoadResponse": {"verifiedBytes": 10001, "mendedBlocks": 10002, "sums": 10003},
     "alluxio.grpc.block.WriteRequestCommand": {"fromBlock": 10001, "fileBytes": 10002, "crc32c": 10010},
     "alluxio.grpc.block.CreateLocalBlockRequest": {
         "plannedBytes": 10001,

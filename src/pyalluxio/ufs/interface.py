@@ -52,6 +52,15 @@ class UfsStatus(Struct, frozen=True, gc=False):
 Entries = list[tuple[str, UfsStatus]]
 
 
+class UfsChecksums(Struct, frozen=True):
+    """What a store says about all bytes of one version of a file, in hex; "" if nothing. It may be mistaken."""
+
+    length_bytes: int
+    content_hash: str
+    crc32c: str = ""
+    md5: str = ""
+
+
 class TreePage(Struct):
     """A part of a tree, in key order.
 
@@ -390,6 +399,10 @@ class Ufs(ABC):
 
         with_tags  otherwise they are only requested if the object is known to have some
         """
+        return None
+
+    async def checksums(self, path: str) -> UfsChecksums | None:
+        """Return the store's own checksums of a file; None if it is missing, or the store has none."""
         return None
 
     async def set_tags(self, path: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - most stores have none

@@ -23,6 +23,7 @@ import errno
 import os
 import struct
 from array import array
+from functools import lru_cache
 
 from google_crc32c import extend
 
@@ -42,6 +43,7 @@ LINK_BYTES_MAX = 60
 NO_GOOD_COPY = "neither another worker nor the under storage has a good copy"
 
 _LENGTH, _CHECKSUM = struct.Struct("=Q"), struct.Struct("=I")
+_POLYNOMIAL = 0x82F63B78  # of CRC32C; the highest bit stands for x^0
 _NO_ATTRIBUTE = frozenset({errno.ENODATA, errno.ENOTSUP})
 
 Bytes = bytes | bytearray | memoryview
@@ -59,6 +61,29 @@ class Mismatch(DataLoss):
 def crc32c(data: Bytes, before: int = 0) -> int:
     """Return the checksum of `data`, or of bytes with the checksum `before` followed by `data`."""
     return extend(before, data)  # type: ignore[no-any-return]
+
+
+def joined(first: int, second: int, second_bytes: int) -> int:
+    """Return the checksum of two runs of bytes, one after the other, from the checksum of each."""
+    return _product(first, _shift(second_bytes)) ^ second
+
+
+@lru_cache(maxsize=256)
+def _shift(length_bytes: int) -> int:
+    """Return x to the power of so many bytes' bits, modulo the polynomial."""
+    if length_bytes <= 1:
+        return 1 << 31 - 8 * length_bytes
+    half = _shift(length_bytes // 2)
+    return _product(_product(half, half), _shift(length_bytes % 2))
+
+
+def _product(left: int, right: int) -> int:
+    product = 0
+    for bit in range(31, -1, -1):
+        if left >> bit & 1:
+            product ^= right
+        right = right >> 1 ^ (_POLYNOMIAL if right & 1 else 0)
+    return product
 
 
 def chunk_checksum(data: Bytes) -> int:
@@ -123,6 +148,14 @@ class Checksums:
             return chunk_checksum(data)
         ends = (min(start + SPAN_BYTES, end) for start in range(begin, end, SPAN_BYTES))
         return _of_spans([self._values[(stop - 1) // PIECE_BYTES] for stop in ends])
+
+    def of_block(self) -> int:
+        """Return the CRC32C of all bytes, from the stored checksums alone."""
+        crc = 0
+        for start in range(0, self.length_bytes, SPAN_BYTES):
+            stop = min(start + SPAN_BYTES, self.length_bytes)
+            crc = joined(crc, self._values[(stop - 1) // PIECE_BYTES], stop - start)
+        return crc
 
     # --- verifying --------------------------------------------------------------------------------------------------
 

@@ -20,6 +20,7 @@ LOAD_TIMEOUT_S = 1800.0
 # Official workers say that only time-outs are worth another attempt, but a storage may be busy or away for a while, a
 # worker may not know a new mount yet, and another worker may have the space that this one lacks.
 RETRYABLE = frozenset({Status.UNAVAILABLE, Status.RESOURCE_EXHAUSTED, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
+_NO_OPTIONS = pb.UfsReadOptions(tag="", position_short=False)
 
 
 class LoadCalls:
@@ -35,16 +36,7 @@ class LoadCalls:
         Raises:   AlluxioError: the worker did not answer.
         """
         request = pb.LoadRequest(
-            blocks=[
-                pb.Block(
-                    block_id=block.block_id,
-                    length=block.length_bytes,
-                    ufs_path=block.ufs_path,
-                    offset_in_file=block.offset_bytes,
-                    mountId=block.mount_id,
-                )
-                for block in blocks
-            ],
+            blocks=[_message(block) for block in blocks],
             options=pb.UfsReadOptions(tag=job_id, position_short=False, user=user),
         )
         answer = await self._call(address, request, LOAD_TIMEOUT_S)
@@ -59,11 +51,22 @@ class LoadCalls:
 
     async def verify(self, address: str, block_ids: Sequence[int], timeout_s: float | None = None) -> Verified:
         """Make the worker at `address` compare blocks with their checksums. Raises AlluxioError: it did not answer."""
-        request = pb.LoadRequest(blockIdsToVerify=block_ids, options=pb.UfsReadOptions(tag="", position_short=False))
+        request = pb.LoadRequest(blockIdsToVerify=block_ids, options=_NO_OPTIONS)
         answer = await self._call(address, request, timeout_s or LOAD_TIMEOUT_S)
         failures = {status.block.block_id: status.message for status in answer.block_status}
         missing = {status.block.block_id for status in answer.block_status if status.code == Status.NOT_FOUND}
         return Verified(answer.verifiedBytes, answer.mendedBlocks, failures, missing)
+
+    async def sums(self, address: str, block_ids: Sequence[int], *, wants_md5: bool) -> dict[int, str]:
+        """Return the CRC32Cs or MD5s of those blocks for which a worker has one, in hex."""
+        request = pb.LoadRequest(blockIdsToSum=block_ids, wantsMd5=wants_md5, options=_NO_OPTIONS)
+        answer = await self._call(address, request, LOAD_TIMEOUT_S)
+        return {block_id: text for block_id, text in zip(block_ids, answer.sums, strict=False) if text}
+
+    async def replace_if_other(self, address: str, block: Block) -> bool:
+        """Make a worker load a block again if the under storage has other bytes; return whether it had."""
+        request = pb.LoadRequest(blocksToCompare=[_message(block)], options=_NO_OPTIONS)
+        return bool((await self._call(address, request, LOAD_TIMEOUT_S)).mendedBlocks)
 
     async def _call(self, address: str, request: Any, timeout_s: float) -> Any:
         channel = self._channels.get(address)
@@ -75,3 +78,13 @@ class LoadCalls:
         """End all connections; later calls connect again."""
         channels, self._channels = self._channels, {}
         await asyncio.gather(*(channel.close() for channel in channels.values()))
+
+
+def _message(block: Block) -> Any:
+    return pb.Block(
+        block_id=block.block_id,
+        length=block.length_bytes,
+        ufs_path=block.ufs_path,
+        offset_in_file=block.offset_bytes,
+        mountId=block.mount_id,
+    )

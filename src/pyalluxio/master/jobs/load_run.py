@@ -21,6 +21,7 @@ from pyalluxio.master.jobs.dispatcher import Dispatcher
 from pyalluxio.master.jobs.file_feed import feed, total
 from pyalluxio.master.jobs.job import JobRequest
 from pyalluxio.master.jobs.journaled_jobs import request_of
+from pyalluxio.master.jobs.load_comparison import Comparing, LoadComparison
 from pyalluxio.master.jobs.load_job import Block, FilePart, LoadJob
 from pyalluxio.master.jobs.load_scrub import LoadScrub, Verified
 from pyalluxio.master.jobs.name_pattern import NamePattern
@@ -46,7 +47,7 @@ COPIES_MAX = 10_000
 CHECKED_IN_ONE_STEP = 1_000
 
 
-class Workers(Protocol):
+class Workers(Comparing, Protocol):
     """The calls to workers."""
 
     async def load(self, address: str, job_id: str, user: str, blocks: Sequence[Block]) -> dict[int, Refusal]:
@@ -142,6 +143,7 @@ class LoadRun:
         self._has_changes = asyncio.Event()
         self._lacks_copies = False
         self._scrub = LoadScrub(parts.master, parts.blocks, parts.workers.verify, self.work.bandwidth)
+        self._comparison = LoadComparison(parts.master, parts.blocks, parts.workers, self.work.bandwidth, self._answers)
         # An earlier leader that has settled any file had finished the scrub. Else it starts again.
         self._is_scrubbed = bool(last.cursor) or last.pass_number > 1
         if self._is_scrubbed:
@@ -199,7 +201,7 @@ class LoadRun:
             total_file_count=None if self._total is None else self._total[0],
             total_bytes=None if rest_bytes is None else done_bytes + counts.failed_bytes + rest_bytes,
             verified_bytes=self._scrub.verified_bytes,
-            mended_block_count=self._scrub.mended_block_count,
+            mended_block_count=self._scrub.mended_block_count + self._comparison.replaced_block_count,
         )
 
     def take_failures(self, *, is_over: bool) -> list[Failure]:
@@ -229,7 +231,9 @@ class LoadRun:
                 if not work.begin_next_pass(dispatcher.unreachable):
                     self._check_copies()
                     self._check_kept(evicted_count)
-                    work.problem = work.problem or self._scrub.problem
+                    if work.verifies and not work.problem and not self._request.metadata_only:
+                        await self._comparison.run(self._path, self._user, self._is_intact)
+                        work.problem = self._comparison.problem or self._scrub.problem
                     return
         finally:
             dispatcher.remove(work)
@@ -242,6 +246,12 @@ class LoadRun:
         for path, damaged in self._scrub.damaged.items():
             if not damaged.is_persisted:
                 self.work.found(FilePart(path, problem=damaged.reason))
+
+    def _is_intact(self, path: str) -> bool:
+        return path not in self._scrub.damaged and self._is_named(path)
+
+    def _answers(self, worker_id: int) -> bool:
+        return self._scrub.answers(worker_id) and worker_id not in self._parts.dispatcher.unreachable
 
     def _is_named(self, path: str) -> bool:
         return self._names is None or self._names.matches(paths.name(path))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from typing import NamedTuple
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
@@ -56,6 +56,34 @@ class _Batch:
 Verify = Callable[[str, Sequence[int], float | None], Awaitable[Verified]]
 
 
+async def wanted_files(
+    master: FileSystemMaster, top: str, user: str | None, is_wanted: Callable[[str], bool]
+) -> AsyncIterator[tuple[str, Inode]]:
+    """Yield the known files at and below a path. Raises NotLeader: another master continues."""
+    cursor: Cursor | None = Cursor()
+    while cursor is not None:
+        try:
+            with master.view(user) as context:
+                known = cursors.files(context, top, cursor)
+        except NotLeader:
+            await leads_again(master)
+            continue
+        except FileDoesNotExist:
+            return  # the load reports that
+        for path, inode in known.files:
+            if is_wanted(path):
+                yield path, inode
+            await asyncio.sleep(0)  # a pattern may need 50 ms for one name
+        cursor = known.cursor
+        await asyncio.sleep(0)
+
+
+async def within(bandwidth: Bandwidth, master: FileSystemMaster) -> None:
+    """Wait until the bandwidth allows more."""
+    while wait_ms := bandwidth.wait_ms(master.clock.now_ms()):  # noqa: ASYNC110 - it is a time, not an event
+        await asyncio.sleep(min(PAUSE_S_MAX, wait_ms / 1000))
+
+
 class LoadScrub:
     """The scrub of one load, and what it has found so far."""
 
@@ -82,24 +110,14 @@ class LoadScrub:
             "answer. Check the workers with `alluxio process status`, and run the load again."
         )
 
+    def answers(self, worker_id: int) -> bool:
+        """Return False if a worker has failed to answer."""
+        return self._answers.get(worker_id, True)
+
     async def run(self, top: str, user: str | None, is_wanted: Callable[[str], bool]) -> None:
         """Scrub the wanted files at and below a path. Raises NotLeader: another master continues."""
-        cursor: Cursor | None = Cursor()
-        while cursor is not None:
-            try:
-                with self._master.view(user) as context:
-                    known = cursors.files(context, top, cursor)
-            except NotLeader:
-                await leads_again(self._master)
-                continue
-            except FileDoesNotExist:
-                return  # the load reports that
-            for path, inode in known.files:
-                if is_wanted(path):
-                    await self._add(path, inode)
-                await asyncio.sleep(0)  # a pattern may need 50 ms for one name
-            cursor = known.cursor
-            await asyncio.sleep(0)
+        async for path, inode in wanted_files(self._master, top, user, is_wanted):
+            await self._add(path, inode)
         await self._send_all()
 
     async def _add(self, path: str, inode: Inode) -> None:
@@ -119,13 +137,13 @@ class LoadScrub:
 
     async def _send_all(self) -> None:
         batches, self._batches = self._batches, {}
-        while batches and (wait_ms := self._bandwidth.wait_ms(self._master.clock.now_ms())):  # noqa: ASYNC110 - a time
-            await asyncio.sleep(min(PAUSE_S_MAX, wait_ms / 1000))
+        if batches:
+            await within(self._bandwidth, self._master)
         await asyncio.gather(*(self._send(worker_id, batch) for worker_id, batch in batches.items()))
 
     async def _send(self, worker_id: int, batch: _Batch) -> None:
         worker = self._registry.worker(worker_id)
-        if worker is None or not self._answers.get(worker_id, True):
+        if worker is None or not self.answers(worker_id):
             return
         try:
             if worker_id not in self._answers:  # a dead worker counts as live for minutes

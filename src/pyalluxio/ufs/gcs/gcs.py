@@ -12,7 +12,7 @@ from typing import Any
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsAccessDenied
 from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import UnsortedListing
+from pyalluxio.ufs.interface import UfsChecksums, UnsortedListing
 from pyalluxio.ufs.objects.object_errors import NotOffered, Place, listed
 from pyalluxio.ufs.objects.objects import Page, Permissions
 from pyalluxio.ufs.objects.obstore_objects import (
@@ -83,6 +83,12 @@ class GcsObjects(ObstoreObjects):
             yield page
             if not token:
                 return
+
+    async def checksums(self, key: str) -> UfsChecksums | None:
+        found = await self.head(key)  # obstore does not pass the CRC32C on
+        if found is None:
+            return None
+        return UfsChecksums(found.length_bytes, found.content_hash or "", md5=self._md5_check.md5_of(found))
 
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)

@@ -41,9 +41,14 @@ class Md5Check:
         """Note that the ETags are known not to be MD5s."""
         self._paused_until_s = math.inf
 
+    def md5_of(self, found: Stored) -> str:
+        """Return the ETag of an object if it seems to be its MD5, else ""."""
+        tag = found.content_hash or ""
+        is_md5 = not found.is_hash_opaque and _MD5.fullmatch(tag) and time.monotonic() >= self._paused_until_s
+        return tag if is_md5 else ""
+
     def applies_to(self, found: Stored) -> bool:
-        is_md5 = _MD5.fullmatch(found.content_hash or "") is not None
-        return is_md5 and 0 < found.length_bytes <= OBJECT_BYTES_MAX and time.monotonic() >= self._paused_until_s
+        return 0 < found.length_bytes <= OBJECT_BYTES_MAX and bool(self.md5_of(found))
 
     async def intact(self, found: Stored, data: bytes, fetch_again: Callable[[], Awaitable[bytes]]) -> bytes:
         """Return the content of an object, of which `data` is the first transfer.

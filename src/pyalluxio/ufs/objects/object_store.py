@@ -57,6 +57,7 @@ from pyalluxio.ufs.interface import (
     MkdirOptions,
     TreePage,
     Ufs,
+    UfsChecksums,
     UfsReader,
     UfsStatus,
     UfsWriter,
@@ -282,6 +283,9 @@ class ObjectUfs(Ufs):
             return None
         status = _file_status(described[0], await self._objects.permissions())
         return msgspec.structs.replace(status, xattr=attributes.as_xattr(described[1]))
+
+    async def checksums(self, path: str) -> UfsChecksums | None:
+        return await self._objects.checksums(key_of(path))
 
     async def set_tags(self, path: str, tags: Mapping[str, str]) -> None:
         await self._objects.set_tags(key_of(path), tags)

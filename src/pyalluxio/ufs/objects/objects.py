@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from msgspec import Struct
 
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
-from pyalluxio.ufs.interface import Condition, UfsReader, UfsWriter
+from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsReader, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 DELETES_AT_ONCE = 16
@@ -64,6 +64,10 @@ class Objects(ABC):
 
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         """Return an object with its attributes, None if there is none; see `Ufs.describe`."""
+        return None
+
+    async def checksums(self, key: str) -> UfsChecksums | None:
+        """See `Ufs.checksums`."""
         return None
 
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:  # noqa: B027 - not every service has them

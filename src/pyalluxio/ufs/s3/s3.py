@@ -7,6 +7,7 @@ That includes keys that end with a slash (the markers of Alluxio 2.9), listings 
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 import functools
 import logging
@@ -20,7 +21,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
-from pyalluxio.ufs.interface import Condition, UfsWriter
+from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Page, Permissions, Stored, is_marker, is_unchanged
@@ -43,6 +44,8 @@ _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
 # The service replies to these after all data is copied.
 _SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
 _MOVED = ("PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException")
+# Four bytes in base64. A checksum of the checksums of parts ends with a dash and their number.
+_CRC32C = re.compile(r"[A-Za-z0-9+/]{6}==")
 _FOR_OBSTORE = frozenset({"ContentType", "ServerSideEncryption"})  # it would send `Expires` as user metadata
 _ALL_USERS = ("/global/AllUsers", "/global/AuthenticatedUsers")
 
@@ -298,6 +301,17 @@ class S3Objects(ObstoreObjects):
         except UfsFileDoesNotExist:
             return None
 
+    async def checksums(self, key: str) -> UfsChecksums | None:
+        try:
+            try:
+                reply = await self.ask("head_object", key, Key=key, ChecksumMode="ENABLED")
+            except (UfsError, UfsAccessDenied, NotOffered):  # it needs a right under KMS, and a service may not know it
+                reply = await self.ask("head_object", key, Key=key)
+        except UfsFileDoesNotExist:
+            return None
+        found = _headed(key, reply)
+        return UfsChecksums(found.length_bytes, found.content_hash or "", _crc32c(reply), self._md5_check.md5_of(found))
+
     async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes:
         """Return the attributes in the reply to a HEAD request; without the tags if they may not be read."""
         attributes = of_reply(reply, self.type_name)
@@ -436,6 +450,14 @@ def _headed(key: str, reply: Any) -> Stored:
     # Like obstore, this accepts a reply without a time.
     item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": reply["ContentLength"]}
     return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply))
+
+
+def _crc32c(reply: Any) -> str:
+    """Return the CRC32C of a whole object in hex, if the reply to a HEAD has one."""
+    of_google = reply.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("x-goog-hash", "")
+    text = reply.get("ChecksumCRC32C") or of_google.partition("crc32c=")[2].partition(",")[0].strip()
+    is_whole = reply.get("ChecksumType") != "COMPOSITE" and _CRC32C.fullmatch(text)
+    return base64.b64decode(text).hex() if is_whole else ""
 
 
 def _inherited(acl: Any, settings: S3Settings) -> Permissions:

@@ -155,14 +155,20 @@ class CacheRequest(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., source_host: _Optional[str] = ..., source_port: _Optional[int] = ..., open_ufs_block_options: _Optional[_Union[_dataserver_protocol_pb2.OpenUfsBlockOptions, _Mapping]] = ..., length: _Optional[int] = ..., **kwargs) -> None: ...
 
 class LoadRequest(_message.Message):
-    __slots__ = ("blocks", "options", "blockIdsToVerify")
+    __slots__ = ("blocks", "options", "blockIdsToVerify", "blockIdsToSum", "wantsMd5", "blocksToCompare")
     BLOCKS_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     BLOCKIDSTOVERIFY_FIELD_NUMBER: _ClassVar[int]
+    BLOCKIDSTOSUM_FIELD_NUMBER: _ClassVar[int]
+    WANTSMD5_FIELD_NUMBER: _ClassVar[int]
+    BLOCKSTOCOMPARE_FIELD_NUMBER: _ClassVar[int]
     blocks: _containers.RepeatedCompositeFieldContainer[Block]
     options: UfsReadOptions
     blockIdsToVerify: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, blocks: _Optional[_Iterable[_Union[Block, _Mapping]]] = ..., options: _Optional[_Union[UfsReadOptions, _Mapping]] = ..., blockIdsToVerify: _Optional[_Iterable[int]] = ...) -> None: ...
+    blockIdsToSum: _containers.RepeatedScalarFieldContainer[int]
+    wantsMd5: bool
+    blocksToCompare: _containers.RepeatedCompositeFieldContainer[Block]
+    def __init__(self, blocks: _Optional[_Iterable[_Union[Block, _Mapping]]] = ..., options: _Optional[_Union[UfsReadOptions, _Mapping]] = ..., blockIdsToVerify: _Optional[_Iterable[int]] = ..., blockIdsToSum: _Optional[_Iterable[int]] = ..., wantsMd5: _Optional[bool] = ..., blocksToCompare: _Optional[_Iterable[_Union[Block, _Mapping]]] = ...) -> None: ...
 
 class UfsReadOptions(_message.Message):
     __slots__ = ("tag", "position_short", "bandwidth", "user")
@@ -193,16 +199,18 @@ class Block(_message.Message):
     def __init__(self, block_id: _Optional[int] = ..., length: _Optional[int] = ..., ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., mountId: _Optional[int] = ..., crc32c: _Optional[int] = ...) -> None: ...
 
 class LoadResponse(_message.Message):
-    __slots__ = ("status", "block_status", "verifiedBytes", "mendedBlocks")
+    __slots__ = ("status", "block_status", "verifiedBytes", "mendedBlocks", "sums")
     STATUS_FIELD_NUMBER: _ClassVar[int]
     BLOCK_STATUS_FIELD_NUMBER: _ClassVar[int]
     VERIFIEDBYTES_FIELD_NUMBER: _ClassVar[int]
     MENDEDBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    SUMS_FIELD_NUMBER: _ClassVar[int]
     status: TaskStatus
     block_status: _containers.RepeatedCompositeFieldContainer[BlockStatus]
     verifiedBytes: int
     mendedBlocks: int
-    def __init__(self, status: _Optional[_Union[TaskStatus, str]] = ..., block_status: _Optional[_Iterable[_Union[BlockStatus, _Mapping]]] = ..., verifiedBytes: _Optional[int] = ..., mendedBlocks: _Optional[int] = ...) -> None: ...
+    sums: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, status: _Optional[_Union[TaskStatus, str]] = ..., block_status: _Optional[_Iterable[_Union[BlockStatus, _Mapping]]] = ..., verifiedBytes: _Optional[int] = ..., mendedBlocks: _Optional[int] = ..., sums: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FreeWorkerRequest(_message.Message):
     __slots__ = ()

@@ -9,6 +9,7 @@ has stored: they are computed from its bytes as they are now.
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 import time
 from contextlib import closing
@@ -76,6 +77,23 @@ async def _verify(reader: BlockReader) -> Scrubbed:
     if loss is not None:
         raise loss
     return Scrubbed(reader.length_bytes, reader.file.is_mended)
+
+
+async def sum_of(blocks: LocalBlocks, block_id: BlockId, *, wants_md5: bool) -> str:
+    """Return the CRC32C or the MD5 of a block in hex; "" if it is not here, or has no checksums. Raises as `scrub`."""
+    reader = await blocks.open_reader(block_id, is_use=False)
+    if reader is None:
+        return ""
+    with closing(reader):
+        if reader.file.checksums is None:
+            return ""
+        if not wants_md5:
+            return f"{reader.file.checksums.of_block():08x}"
+        md5 = hashlib.md5(usedforsecurity=False)
+        for offset in range(0, reader.length_bytes, STEP_BYTES):
+            md5.update(await reader.read(offset, min(STEP_BYTES, reader.length_bytes - offset)))
+            await asyncio.sleep(0)
+        return md5.hexdigest()
 
 
 class BackgroundScrub:

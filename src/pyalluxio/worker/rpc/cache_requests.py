@@ -36,7 +36,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
-from pyalluxio.worker.disk.scrub import scrub
+from pyalluxio.worker.disk.scrub import scrub, sum_of
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.read_stream import Commit
@@ -127,6 +127,11 @@ class CacheRequests:
         """
         if request.blockIdsToVerify:
             return await self._verify(request.blockIdsToVerify)
+        if request.blockIdsToSum:
+            return await self._sums(request.blockIdsToSum, wants_md5=request.wantsMd5)
+        if request.blocksToCompare:
+            replaced = [await self._replace_if_other(block) for block in request.blocksToCompare]
+            return pb.LoadResponse(status=pb.SUCCESS, mendedBlocks=sum(replaced))
         if not request.blocks and self._report_changes is not None:
             await self._report_changes()
         failures = []
@@ -163,6 +168,34 @@ class CacheRequests:
         if response.block_status and self._report_changes is not None:
             await self._report_changes()
         return response
+
+    async def _sums(self, block_ids: Sequence[int], *, wants_md5: bool) -> Any:
+        response = pb.LoadResponse(status=pb.SUCCESS)
+        for block_id in block_ids:
+            response.sums.append(await sum_of(self._blocks, BlockId(block_id), wants_md5=wants_md5))
+            await asyncio.sleep(0)
+        return response
+
+    async def _replace_if_other(self, block: Any) -> bool:
+        """Load a block again if the same version of its file has other bytes in the under storage; return whether."""
+        block_id = BlockId(block.block_id)
+        cached = await sum_of(self._blocks, block_id, wants_md5=False)
+        if not cached or not block.ufs_path:
+            return False
+        crc, place = 0, (block.mountId, block.ufs_path, block.offset_in_file, block.length)
+        async with self._reads, await self._ufs_blocks.open(block_id, *place) as source:
+            for offset in range(0, block.length, PIECE_BYTES):
+                crc = crc32c(await source.read(min(PIECE_BYTES, block.length - offset)), crc)
+            self._metrics.add(counters.BYTES_READ_PER_UFS, block.length, source.mount_uri)
+            await source.confirm()
+        if f"{crc:08x}" == cached:
+            return False
+        log.error("Block %d differs from %s in the under storage, and is loaded again", block_id, block.ufs_path)
+        is_removed = await self._blocks.remove(block_id)
+        self._blocks.counts.lost += is_removed
+        if (error := await self._load_one(block)) is not None:
+            raise error
+        return True
 
     async def _load_one(self, block: Any) -> AlluxioError | None:
         try:
