@@ -169,7 +169,9 @@ class _DamageBesideOverflow(Cluster):
 
 def test_a_damaged_replica_is_mended_from_its_overflowed_copy() -> None:
     """The file could be neither read nor persisted, although the bucket had its bytes."""
-    _DamageBesideOverflow(1).run()
+    cluster = _DamageBesideOverflow(1)
+    cluster.run()
+    assert cluster.checker.seen["fault: bit flipped"] == 1
 
 
 class _LostReply(Cluster):
