@@ -287,13 +287,14 @@ def test_missing_under_storage(served: Cluster, fs: FileSystem) -> None:
             with pytest.raises(AlluxioError) as caught:
                 fs.write_bytes(f"/lost-{write_type}", b"content", write_type=write_type)
             assert_sentence(str(caught.value), str(served.ufs))
-            assert not fs.exists(f"/lost-{write_type}") or not fs.get_status(f"/lost-{write_type}").is_completed
         fs.write_bytes("/cached", b"content", write_type="MUST_CACHE")
         assert fs.read_bytes("/cached") == b"content"
     finally:
         away.rename(served.ufs)
     fs.write_bytes("/stored", b"content", write_type="THROUGH")
     assert (served.ufs / "stored").read_bytes() == b"content"
+    for path in ("/lost-CACHE_THROUGH", "/lost-THROUGH"):  # only the storage can say that they are missing
+        assert not fs.exists(path) or not fs.get_status(path).is_completed
 
 
 def test_full_tier(served: Cluster, fs: FileSystem) -> None:

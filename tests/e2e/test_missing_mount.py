@@ -9,6 +9,7 @@ import pytest
 
 from tests.e2e import cluster
 from tests.e2e.own_mounts import call, mount, needs_mounts
+from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
@@ -44,7 +45,8 @@ def run(folder: Path) -> None:
             assert [line.split()[-1] for line in listed.stdout.splitlines()][:2] == ["/a", "/b"]
             assert list(disk.iterdir()) == []
         subprocess.run(["mount", "--bind", str(kept), str(disk)], check=True, timeout=10)
-        assert running.alluxio("fs", "rm", "/a").returncode == 0
+        # These calls do not wait for the master's next probe, see `mounting`.
+        wait_until(lambda: running.alluxio("fs", "rm", "/a").returncode == 0, what="the deletion")
         assert [path.name for path in disk.iterdir() if not path.name.startswith(".")] == ["b"]
 
 

@@ -148,6 +148,7 @@ def write_through_a_link(folder: Path) -> None:
     master = {"alluxio.master.mount.table.root.ufs": str(root), "alluxio.master.worker.connect.wait.time": "0s"}
     with cluster.running(folder / "cluster", master=master) as running, running.file_system(**THROUGH) as fs:
         fs.write_bytes("/link/f", b"first")
+        fs.list_status("/link")  # only a listing that was whole once is given while the storage is away
         subprocess.run(["umount", str(mount_point)], check=True, timeout=10)
         for name in ("f", "new"):
             with pytest.raises(AlluxioError, match=f"nothing is mounted at {mount_point}"):
