@@ -164,8 +164,8 @@ class _Comparison:
             if not at.startswith(self._hidden):
                 self._leave(at)
                 self._compare(at, inode, status)
-                if inode is not None and status is not None and (count := self._skip_unchanged(context, inode)):
-                    left -= count // 4 + SKIPPED_MIN
+                if inode is not None and status is not None and (count := self._skip_unchanged(context, inode, left)):
+                    left -= max(count, SKIPPED_MIN)
                     walk = KeyOrderWalk(context.tx, top.id, self._last, recursive=area.recursive)
             if inode is not None:
                 if inode.is_directory and area.recursive and not at.startswith(self._hidden):
@@ -173,8 +173,8 @@ class _Comparison:
                 here = walk.next()
         return False
 
-    def _skip_unchanged(self, context: ReadContext, file: Inode) -> int:
-        """Skip the unchanged files that follow one in its directory; return their number.
+    def _skip_unchanged(self, context: ReadContext, file: Inode, count_max: int) -> int:
+        """Skip up to `count_max` unchanged files that follow one in its directory; return their number.
 
         A busy tree is compared every minute, and nearly all of it is unchanged.
         """
@@ -192,7 +192,7 @@ class _Comparison:
             return 0
 
         def files() -> Iterator[tuple[str, str]]:
-            for at, status in found[first : first + 4 * COMPARED_AT_ONCE]:
+            for at, status in found[first : first + count_max]:
                 if status.is_directory or not status.fingerprint or at != above + status.name:
                     return
                 yield status.name, status.fingerprint
