@@ -9,6 +9,7 @@ A table is a set of numbers. Every command opens it anew, as a new job would, an
 from __future__ import annotations
 
 import json
+import os
 import sys
 from datetime import UTC, datetime, timedelta
 
@@ -190,6 +191,8 @@ FORMATS = {"delta": Delta, "iceberg": Iceberg, "lance": Lance, "icechunk": Icech
 
 
 def main():
+    answers = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)  # Icechunk prints its warnings
     table = FORMATS[sys.argv[1]](*sys.argv[2:])
     for line in sys.stdin:
         command, *arguments = json.loads(line)
@@ -197,7 +200,7 @@ def main():
             answer = {"result": getattr(table, command)(*arguments)}
         except Exception as error:  # each library has its own, and the test judges them
             answer = {"error": f"{type(error).__name__}: {error}"}
-        print(json.dumps(answer), flush=True)
+        print(json.dumps(answer), file=answers, flush=True)
 
 
 if __name__ == "__main__":
