@@ -260,3 +260,20 @@ def test_files_can_be_changed_while_their_put_hangs(front: Front) -> None:
     wait_until(lambda: front.stored() == ["first", "moved", "replaced"])
     assert (front.content("moved"), front.content("replaced")) == (b"renamed", b"new")
     assert [each.name for each in fs.list_status(top, sync_interval_ms=0)] == ["first", "moved", "replaced"]
+
+
+@pytest.mark.parametrize("is_deleted_directly", [False, True])
+def test_a_prefix_stays_for_keys_that_the_cluster_has_not_seen(front: Front, is_deleted_directly: bool) -> None:
+    """A folder that was made for one key vanished from listings with that key, and took another program's marker."""
+    s3, name = front.s3, front.name
+    s3.put_object(Bucket=name, Key="log/own", Body=b"x")
+    front.service.put(name, "log/", b"")
+    front.service.put(name, "log/other")
+    if is_deleted_directly:
+        front.service.client.delete_object(Bucket=name, Key="log/own")
+        with pytest.raises(FileNotFoundError):
+            front.fs.get_status(f"/{name}/log/own", sync_interval_ms=0)
+    else:
+        s3.delete_object(Bucket=name, Key="log/own")
+    assert proxy.keys_of(s3, name, Delimiter="/") == ["log/"]
+    assert front.stored() == ["log/", "log/other"]

@@ -117,9 +117,10 @@ async def _forget_if_ended(master: FileSystemMaster, path: str) -> bool:
         except UfsFileDoesNotExist:
             await master.write(None, lambda context: remove_inode(context, directory, path), (path,), lock)
             return True
-        is_marked = has_only_marker and not ufs.type_name.startswith(_WITH_DIRECTORIES)
-        if is_marked and key_folders.is_implied(directory.xattr):
-            await master.write(None, partial(_show_marker, directory=directory), (path,), lock)
+        is_unclear = has_only_marker and ufs.type_name.startswith(_WITH_DIRECTORIES)
+        if key_folders.is_implied(directory.xattr) and not is_unclear:
+            kind = key_folders.WRITTEN if has_only_marker else b""
+            await master.write(None, partial(_set_kind, directory=directory, kind=kind), (path,), lock)
         return False
 
 
@@ -135,7 +136,7 @@ def _empty(master: FileSystemMaster, context: ReadContext, path: str) -> Inode |
     return None if stays else inode
 
 
-def _show_marker(context: OpContext, directory: Inode) -> None:
-    """Record that another program has written the key of a directory, so that the endpoint lists and keeps it."""
-    xattr = {key_folders.FOLDER: key_folders.WRITTEN}
+def _set_kind(context: OpContext, directory: Inode, kind: bytes) -> None:
+    """Record that another program has written the key of a directory, or keys in it, so that the endpoint keeps it."""
+    xattr = {key_folders.FOLDER: kind}
     context.emit(UpdateInodeEntry(id=directory.id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))

@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from msgspec.structs import replace
+
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage_findings import Loading
 from pyalluxio.master.namespace.sync_times import END
 from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import list_keys
+from pyalluxio.master.ops import key_folders, list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.ufs.key_order import LAST, just_before
 from pyalluxio.wire.gen import key_listing_pb2
 
@@ -61,6 +65,14 @@ async def page(
     loads_from = None if not loads else "" if reached is None else next_mount
     with master.view(user) as context:
         found = list_keys.page(context, request, upto=min(filter(None, ends), default=None), loads_from=loads_from)
+        mount_id = context.mounts.mount_of(listed).mount_id
+    if not request.recursive and any(_is_bare_prefix(inode) for _, inode in found.entries):
+        # The endpoint hides such a directory as a leftover, but a bucket may have keys there that are not loaded.
+        is_bucket = master.under_storages.of_mount(mount_id).is_object_store
+        found.entries = [
+            (at, replace(inode, xattr=None) if is_bucket and _is_bare_prefix(inode) else inode)
+            for at, inode in found.entries
+        ]
     if found.unloaded is not None:
         below = paths.join(request.path, found.unloaded.removesuffix("/"))
         await metadata.load_children(below, wanted, recursive=False, always=False)
@@ -69,6 +81,12 @@ async def page(
         if directory is not None:
             found.entries.append((found.unloaded, directory))
     return found
+
+
+def _is_bare_prefix(inode: Inode) -> bool:
+    """Return whether a stored directory was made only for keys, and none of them is left in the namespace."""
+    is_empty = inode.is_directory and not inode.child_count
+    return is_empty and inode.persistence_state == PERSISTED and key_folders.is_implied(inode.xattr)
 
 
 async def _load_way(
