@@ -277,3 +277,11 @@ def test_a_prefix_stays_for_keys_that_the_cluster_has_not_seen(front: Front, is_
         s3.delete_object(Bucket=name, Key="log/own")
     assert proxy.keys_of(s3, name, Delimiter="/") == ["log/"]
     assert front.stored() == ["log/", "log/other"]
+
+
+def test_a_marker_is_deleted_above_keys_that_the_cluster_has_not_seen(front: Front) -> None:
+    """The deletion was acknowledged, and the marker stayed in the bucket."""
+    front.service.put(front.name, "log/", b"")
+    front.service.put(front.name, "log/other")
+    front.s3.delete_object(Bucket=front.name, Key="log/")
+    assert front.stored() == ["log/other"]

@@ -61,6 +61,7 @@ from pyalluxio.master.rpc.read_calls import ReadCalls
 from pyalluxio.master.rpc.sync_calls import SyncCalls
 from pyalluxio.master.rpc.writers import Writers
 from pyalluxio.master.state import features
+from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.handlers import Call
 
@@ -366,11 +367,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         """
         wanted = requests.metadata_wanted(request.options.commonOptions)
         with self._master.view() as context:
-            if deletion.recursive or not get_status.exists(context, deletion.path):
-                wanted = replace(wanted, loading=Loading.ALWAYS)
+            always_asks = deletion.recursive or not get_status.exists(context, deletion.path)
+            inode = None if always_asks else lookup(context.tx, deletion.path).inode
+        if always_asks:
+            wanted = replace(wanted, loading=Loading.ALWAYS)
         descendants = Descendants.ALL if deletion.recursive else Descendants.ONE
-        # The deletion of a folder's key does not depend on the folder's content.
-        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=not deletion.is_key)
+        # The deletion of a folder's key only depends on whether the folder has any content.
+        lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
+        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists)
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:
         """Revert a LOST file instead of deleting it: the user sees a broken file, not the good version behind it.
