@@ -50,7 +50,7 @@ from tests.s3_server import KEY_ID, SECRET, S3Server
 from tests.waiting import wait_until
 
 from pyalluxio.cli.bench.trial import QUOTA, REMOTE_CLIENT
-from pyalluxio.wire.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c
 
 MB = 1 << 20
 MODEL = "model.safetensors"

@@ -38,7 +38,7 @@ from tests.e2e import neighbours
 from tests.e2e.neighbours import Neighbours, Pipe, calls, pipe, rpc
 
 from pyalluxio import FileSystem
-from pyalluxio.wire.call_shares import PROPERTY
+from pyalluxio.wire.server.call_shares import PROPERTY
 
 CACHE_MB = 64
 PAUSE_S = 0.002

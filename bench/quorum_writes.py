@@ -39,7 +39,7 @@ from pathlib import Path
 from small_calls import yardstick_ms
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen.common_pb2 import PMode
 from pyalluxio.wire.gen.file_system_master_pb2 import (
     CreateFilePOptions,

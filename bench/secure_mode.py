@@ -33,7 +33,7 @@ from tests.e2e.cluster import HOST, Cluster
 
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.client import FileSystem
-from pyalluxio.wire.tls import CA, ENABLED
+from pyalluxio.wire.auth.tls import CA, ENABLED
 
 USER = "alluxio.security.login.username"
 SMALL = os.urandom(4096)

@@ -51,10 +51,10 @@ from pyalluxio.master.state.tx import (  # noqa: E402
     INODES,
     TO_BE_PERSISTED,
 )
+from pyalluxio.wire.auth.sasl import Identity  # noqa: E402
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb  # noqa: E402
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb  # noqa: E402
-from pyalluxio.wire.handlers import Call  # noqa: E402
-from pyalluxio.wire.sasl import Identity  # noqa: E402
+from pyalluxio.wire.server.handlers import Call  # noqa: E402
 from pyalluxio.worker.masters.pins import PinList  # noqa: E402
 
 FOLDER_FILES = 10_000

@@ -30,8 +30,8 @@ from tests.e2e.cluster import HOST, PROCESSES, Cluster
 from tests.e2e.worker_processes import FIRST_SERVING, KERNELS_CHOICE, MAIN, cpu_s
 
 from pyalluxio.processes.freed_memory import keep_freed_memory
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.frames import write_request
+from pyalluxio.wire.blocks.frames import write_request
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc.stream_calls import SERVICE

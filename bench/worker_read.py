@@ -25,12 +25,12 @@ import uvloop
 
 from pyalluxio.errors import NotFound
 from pyalluxio.processes.freed_memory import keep_freed_memory
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.frames import write_request
+from pyalluxio.wire.blocks.frames import write_request
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import ASYNCIO, Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics

@@ -12,10 +12,16 @@ from reference_page import write_or_check
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "src"))
 
-from starlette.routing import BaseRoute, Route  # noqa: E402
+from starlette.routing import BaseRoute, Route
 
-from pyalluxio.conf import Configuration  # noqa: E402
-from pyalluxio.web import access, health, master_app, metrics, worker_app  # noqa: E402
+from pyalluxio.conf import Configuration
+from pyalluxio.web import (
+    health,
+    master_app,
+    metrics,
+    worker_app,
+)
+from pyalluxio.web.auth import access
 
 PAGE = ROOT / "docs" / "reference" / "rest.md"
 
@@ -113,7 +119,7 @@ def callers_of(path: str) -> str:
     """Return who may use a path in secure mode."""
     rule = access.RULES.get(path.replace("{number}", "{number:int}"))
     if rule is None:
-        sys.exit(f"src/pyalluxio/web/access.py: give {path} a rule")
+        sys.exit(f"src/pyalluxio/web/auth/access.py: give {path} a rule")
     return rule.value
 
 

@@ -10,17 +10,11 @@ from reference_page import write_or_check
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "src"))
 
-from pyalluxio.master.cluster import masters  # noqa: E402
-from pyalluxio.master.metastore import snapshot_fetch  # noqa: E402
-from pyalluxio.master.rpc import (  # noqa: E402
-    auth_service,
+from pyalluxio.master.cluster import masters
+from pyalluxio.master.metastore import snapshot_fetch
+from pyalluxio.master.rpc import (
     block_service,
     configuration_service,
-    file_service,
-    file_worker_service,
-    grant_service,
-    hold_service,
-    job_service,
     journal_admin_service,
     meta_service,
     metrics_service,
@@ -28,13 +22,18 @@ from pyalluxio.master.rpc import (  # noqa: E402
     snapshot_service,
     storage_limit_service,
 )
-from pyalluxio.processes import process_service  # noqa: E402
-from pyalluxio.wire import auth_messages, grants, holds, sasl_service, version_service  # noqa: E402
-from pyalluxio.wire.access import Rule, rule_of  # noqa: E402
-from pyalluxio.wire.methods import SERVICES, methods_of  # noqa: E402
-from pyalluxio.wire.small_blocks import FIRST_READS  # noqa: E402
-from pyalluxio.worker.rpc import copy_service, first_reads  # noqa: E402
-from pyalluxio.worker.rpc import service as worker_service  # noqa: E402
+from pyalluxio.master.rpc.files import file_service, file_worker_service, hold_service
+from pyalluxio.master.rpc.jobs import job_service
+from pyalluxio.master.rpc.security import auth_service, grant_service
+from pyalluxio.processes import process_service
+from pyalluxio.wire import holds
+from pyalluxio.wire.auth import auth_messages, grants
+from pyalluxio.wire.blocks.small_blocks import FIRST_READS
+from pyalluxio.wire.methods import SERVICES, methods_of
+from pyalluxio.wire.server import sasl_service, version_service
+from pyalluxio.wire.server.access import Rule, rule_of
+from pyalluxio.worker.rpc import copy_service, first_reads
+from pyalluxio.worker.rpc import service as worker_service
 
 PAGE = ROOT / "docs" / "reference" / "rpcs.md"
 

@@ -7,7 +7,7 @@ import re
 MASK = "******"
 # Users do not escape a password, so it ends at the last @ of its word. Digits before a slash or comma are a port.
 _USER_INFO = r"""://(?P<user>[^/\s:?#\["]*+)(?P<password>:(?!\d+[/,])[^\s"]*)(?=@)|://[^/\s:?#\["@]++(?=@)"""
-# The cluster's own tokens (`wire/credentials.py`), and JWTs, whose first two parts are JSON objects in Base64.
+# The cluster's own tokens (`wire/auth/credentials.py`), and JWTs, whose first two parts are JSON objects in Base64.
 _TOKEN = r"(?<![\w-])(?:alxt_[\w-]{43}|eyJ[\w-]++\.eyJ[\w-]++\.[\w-]*)"
 
 

@@ -34,7 +34,7 @@ from pyalluxio.ufs.gcs.requests import GcsRequests
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
-from pyalluxio.wire.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c
 
 NO_GENERATION = "x-goog-if-generation-match"
 

@@ -20,7 +20,7 @@ from pyalluxio.errors import UfsError
 from pyalluxio.ufs import ABSENT, Ufs
 from pyalluxio.ufs.checked_reader import open_checked
 from pyalluxio.ufs.objects import md5_check
-from pyalluxio.wire.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c
 
 CONTENT = bytes(range(256)) * 1000
 

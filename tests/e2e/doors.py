@@ -21,8 +21,8 @@ from botocore.config import Config
 from pyalluxio import FileSystem
 from pyalluxio.client.admin.auth import NewToken
 from pyalluxio.web.server import IDLE_S
-from pyalluxio.wire.tls import SECURE
-from pyalluxio.wire.verifier import INTERVAL
+from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.auth.verifier import INTERVAL
 from tests import oidc
 from tests.certificates import Files
 from tests.e2e import proxy, secure

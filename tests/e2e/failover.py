@@ -27,7 +27,7 @@ from pathlib import Path
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.admin.quorum import QuorumAdministration
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from tests import linearizability

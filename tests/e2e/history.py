@@ -17,7 +17,7 @@ from typing import Any
 
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.errors import AlluxioError, Status
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from tests.linearizability import Call, State

@@ -16,10 +16,10 @@ from pyalluxio.master.commit.applied import APPLIED
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.metastore.table_codec import CODECS
 from pyalluxio.master.state.tx import META, TABLES
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls
 from tests.e2e.cluster import ServerProcess
 from tests.e2e.quorum import Quorum
 from tests.waiting import until, until_answered, wait_until

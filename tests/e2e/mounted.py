@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import pytest
 
-from pyalluxio.fuse import mount_table
+from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.processes import mount_launch
 from pyalluxio.processes.local import proc
 from tests.e2e.cluster import COMMAND_TIMEOUT_S, environment

@@ -12,11 +12,11 @@ from typing import Any
 
 from pyalluxio.client import FileSystem
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.link_frames import FrameReader
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
+from pyalluxio.wire.links import call_frames
+from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import Method, method
-from pyalluxio.wire.tls import Tls, client_context
 from tests.e2e import secure
 from tests.e2e.cluster import HOST
 

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls
 from tests.e2e.cluster import HOST, ServerProcess, master_process
 from tests.ports import free_port
 from tests.waiting import pace, until_answered

@@ -1,6 +1,6 @@
 """A request for every RPC, aimed at alice's private things, and what another user must get; see `test_every_rpc`.
 
-These expectations are written down apart from `wire/access.py`, so that a wrong rule there fails the test.
+These expectations are written down apart from `wire/server/access.py`, so that a wrong rule there fails the test.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import Status
-from pyalluxio.wire import job_configs, load_request
 from pyalluxio.wire.gen.file_system_master_pb2 import LoadJobPOptions
+from pyalluxio.wire.java import job_configs, load_request
 
 OK, DENIED, HIDDEN = Status.OK, Status.PERMISSION_DENIED, Status.NOT_FOUND
 FOLDER, FILE, UNFINISHED, MOUNT = "/alice", "/alice/merger-plans", "/alice/draft-of-offer", "/alice/legal-archive"

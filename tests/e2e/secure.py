@@ -12,8 +12,8 @@ from typing import Any
 from pyalluxio.client import FileSystem
 from pyalluxio.client.admin.auth import NewToken
 from pyalluxio.client.masters import tokens
-from pyalluxio.wire.callers import NODE_UNIT
-from pyalluxio.wire.tls import CA, ENABLED, SECURE
+from pyalluxio.wire.auth.callers import NODE_UNIT
+from pyalluxio.wire.auth.tls import CA, ENABLED, SECURE
 from tests.certificates import Authority
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, Cluster

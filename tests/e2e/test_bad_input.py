@@ -16,10 +16,10 @@ from grpc import aio
 from pyalluxio.client import FileSystem
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.methods import SERVICES, Method, method, methods_of
-from pyalluxio.wire.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from tests.e2e import cluster
 from tests.e2e.cluster import Cluster, ServerProcess, master_process
 from tests.scale import sample

@@ -18,13 +18,13 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import Status
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.frames import write_request
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.blocks.frames import write_request
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.http2.messages import prefix
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls, client_context
+from pyalluxio.wire.server.http2.messages import prefix
 from tests.certificates import Authority
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, Cluster, ServerProcess

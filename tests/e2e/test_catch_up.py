@@ -15,7 +15,7 @@ import pytest
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.metastore.store_reserve import RESERVE_BYTES
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import RAFT_JOURNAL_SERVICE, GetServiceVersionPRequest
 from pyalluxio.wire.methods import method

@@ -6,7 +6,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import PermissionDenied, Unauthenticated
-from pyalluxio.wire.callers import NODE_UNIT
+from pyalluxio.wire.auth.callers import NODE_UNIT
 from tests.e2e import secure
 from tests.e2e.cluster import HOST
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.errors import DeadlineExceeded
 from pyalluxio.ids import BlockId, block_id
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, common_pb2
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.worker.masters import heartbeat

@@ -13,7 +13,7 @@ from statistics import median_low
 
 import pytest
 
-from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK
+from pyalluxio.wire.links.direct_link import CALLS_BEFORE_LINK
 from tests.e2e import quorum
 from tests.e2e.cluster import PROCESSES, Cluster
 from tests.e2e.large_buffers import needs_compiler

@@ -15,8 +15,8 @@ from pyalluxio import conf
 from pyalluxio.client import FileSystem
 from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.errors import AlluxioError, PermissionDenied
-from pyalluxio.master.jobs.copy_calls import CopyCalls
-from pyalluxio.master.jobs.file_job import File, FileJob
+from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
+from pyalluxio.master.jobs.copy.file_job import File, FileJob
 from tests.e2e import cluster
 from tests.e2e.cluster import HOST, Cluster
 from tests.waiting import until

@@ -20,8 +20,8 @@ from pyalluxio import FileSystem
 from pyalluxio.client.read.block_reader import RemoteBlockReader
 from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
-from pyalluxio.wire.channel import Channel
-from pyalluxio.wire.direct.direct_link import CALLS_BEFORE_LINK, Connection
+from pyalluxio.wire.client.channel import Channel
+from pyalluxio.wire.links.direct_link import CALLS_BEFORE_LINK, Connection
 from tests.e2e import proxy, quorum
 from tests.e2e.cluster import HOST, Cluster
 from tests.e2e.test_s3_endpoint import upload

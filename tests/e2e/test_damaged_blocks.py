@@ -15,7 +15,7 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import DataLoss
-from pyalluxio.wire.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c
 from tests.e2e import cluster as clusters
 from tests.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.odd_service import Answer, Matches, Request, odd_service

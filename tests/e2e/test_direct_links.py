@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.direct.direct_link import Connection, DirectLink
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import process_pb2
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.links.direct_link import Connection, DirectLink
 from tests.e2e import cluster, secure
 from tests.e2e.cluster import HOST, PROCESSES
 from tests.e2e.older_program import source_of
@@ -28,7 +28,7 @@ REQUEST = process_pb2.LogLevelRequest(logger="pyalluxio.wire.status", level="INF
 CLIENT = f"""
 import asyncio, sys
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
 
 async def main():

@@ -28,12 +28,13 @@ from pyalluxio.proxy.application import INFO
 from pyalluxio.proxy.rest import calls
 from pyalluxio.proxy.rest.streams import STREAMS_OF_USER_MAX
 from pyalluxio.proxy.s3 import copying, operations, writing
-from pyalluxio.web import access, master_app, worker_app
-from pyalluxio.web.attempts import OF_ONE_ADDRESS_MAX
-from pyalluxio.web.site import Site
-from pyalluxio.wire.access import OPEN, SUPERUSER, WRITER
-from pyalluxio.wire.sasl import TOKEN, Identity
-from pyalluxio.wire.tls import SECURE
+from pyalluxio.web import master_app, worker_app
+from pyalluxio.web.auth import access
+from pyalluxio.web.auth.attempts import OF_ONE_ADDRESS_MAX
+from pyalluxio.web.pages.site import Site
+from pyalluxio.wire.auth.sasl import TOKEN, Identity
+from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.server.access import OPEN, SUPERUSER, WRITER
 from tests import browser
 from tests.browser import Window
 from tests.certificates import Files

@@ -21,16 +21,16 @@ from msgspec import msgpack
 
 from pyalluxio.errors import AlluxioError, PermissionDenied, Status, Unauthenticated
 from pyalluxio.journal.transport.direct import handshake
-from pyalluxio.master.rpc.audited_calls import COMMANDS, IN_SECURE_MODE
+from pyalluxio.master.rpc.security.audited_calls import COMMANDS, IN_SECURE_MODE
 from pyalluxio.raft.messages import Peer
-from pyalluxio.wire import sasl_service
-from pyalluxio.wire.access import SUPERUSER, WRITER, rule_of
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.credentials import TOKEN_PREFIX, hash_of
+from pyalluxio.wire.auth.credentials import TOKEN_PREFIX, hash_of
+from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import job_master_pb2
 from pyalluxio.wire.methods import SERVICES, Method, method, methods_of
-from pyalluxio.wire.sasl import CHANNEL_ID_HEADER
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.server import sasl_service
+from pyalluxio.wire.server.access import SUPERUSER, WRITER, rule_of
 from tests.certificates import Authority, Files
 from tests.e2e import quorum, rpc_cases, secure
 from tests.e2e.cluster import HOST, Cluster

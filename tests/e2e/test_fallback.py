@@ -18,7 +18,7 @@ from pyalluxio.client import FileSystem
 from pyalluxio.client.file_info import MountPoint
 from pyalluxio.client.read.direct_storage import Mount
 from pyalluxio.errors import NotFound, OutOfRange, Unavailable
-from pyalluxio.fuse import links
+from pyalluxio.fuse.inodes import links
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster

@@ -14,10 +14,10 @@ import pytest
 
 from pyalluxio.client import ownership
 from pyalluxio.errors import NotFound, PermissionDenied
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.blocks.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
 from tests.e2e import cluster, mounted, proxy
 from tests.e2e.test_bucket_requests import Front
 from tests.odd_service import Answer, Request, odd_service

@@ -13,7 +13,7 @@ import pytest
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.admin.quorum import QuorumAdministration
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from tests.e2e.cluster import ServerProcess, alluxio, master_process
 from tests.e2e.quorum import PATIENT
 from tests.ports import free_port

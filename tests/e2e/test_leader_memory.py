@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from tests.e2e import quorum

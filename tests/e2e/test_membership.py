@@ -17,7 +17,7 @@ import pytest
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.admin.quorum import QuorumAdministration, address_of
 from pyalluxio.journal.disk.format import format_journal
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from tests.e2e.cluster import HOST, ServerProcess, alluxio, master_process
 from tests.e2e.quorum import PATIENT, Quorum
 from tests.ports import free_port

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse.mount_table import PID_ATTRIBUTE
+from pyalluxio.fuse.kernel.mount_table import PID_ATTRIBUTE
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster

@@ -20,12 +20,12 @@ import pytest
 
 import pyalluxio
 from pyalluxio.client import AsyncFileSystem, FileSystem
-from pyalluxio.fuse import protocol, shared_memory
-from pyalluxio.fuse.connection import Connection
-from pyalluxio.fuse.options import MountOptions
-from pyalluxio.fuse.protocol import IN_HEADER, NUMBER, OUT_HEADER, ROOT_ID, WORD, Op, Request
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import protocol, shared_memory
+from pyalluxio.fuse.kernel.connection import Connection
+from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, ROOT_ID, WORD, Op, Request
 from pyalluxio.fuse.requests import Requests
-from pyalluxio.fuse.tree import Tree
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.mount_supervisor import CRASHES_MAX
 from tests.e2e import cluster as clusters

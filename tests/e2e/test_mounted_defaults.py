@@ -24,7 +24,7 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse.content import FILE_BYTES_MAX
+from pyalluxio.fuse.write.content import FILE_BYTES_MAX
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster

@@ -19,9 +19,9 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse import links
-from pyalluxio.fuse.content import FILE_BYTES_MAX
-from pyalluxio.fuse.listing import PAGE_ENTRIES
+from pyalluxio.fuse.inodes import links
+from pyalluxio.fuse.ops.listing import PAGE_ENTRIES
+from pyalluxio.fuse.write.content import FILE_BYTES_MAX
 from pyalluxio.proxy.s3 import attributes as s3_attributes
 from pyalluxio.ufs.attributes import OF_OBJECT
 from tests.e2e import cluster as clusters

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse import lookups_ahead
+from pyalluxio.fuse.inodes import lookups_ahead
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted, secure
 from tests.e2e.cluster import HOST, Cluster

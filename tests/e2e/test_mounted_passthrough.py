@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse.passthrough import FILE_BYTES_MIN
+from pyalluxio.fuse.read.passthrough import FILE_BYTES_MIN
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import HOST, Cluster

@@ -20,9 +20,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.fuse import links
-from pyalluxio.fuse.content import FILE_BYTES_MAX
-from pyalluxio.fuse.mount_table import PID_ATTRIBUTE
+from pyalluxio.fuse.inodes import links
+from pyalluxio.fuse.kernel.mount_table import PID_ATTRIBUTE
+from pyalluxio.fuse.write.content import FILE_BYTES_MAX
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted
 from tests.e2e.cluster import Cluster
@@ -70,7 +70,8 @@ def sidecar(host: Host) -> Iterator[Path]:
 
 IMPATIENT = """
 import runpy
-from pyalluxio.fuse import connection, interrupted
+from pyalluxio.fuse.kernel import connection
+from pyalluxio.fuse.recovery import interrupted
 connection.UNSEEN_WRITER_WAIT_S = connection.KILLED_WRITER_WAIT_S = 0.2
 interrupted.REPEATED_WITHIN_S = 0.5
 runpy.run_module("pyalluxio", run_name="__main__")

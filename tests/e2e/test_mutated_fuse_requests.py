@@ -21,12 +21,13 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.fuse import draft, protocol, shared_memory
-from pyalluxio.fuse.connection import Connection
-from pyalluxio.fuse.options import MountOptions
-from pyalluxio.fuse.protocol import IN_HEADER, NUMBER, OUT_HEADER, TRANSFER_IN, WORD, Op
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import protocol, shared_memory
+from pyalluxio.fuse.kernel.connection import Connection
+from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, TRANSFER_IN, WORD, Op
 from pyalluxio.fuse.requests import Requests
-from pyalluxio.fuse.tree import Tree
+from pyalluxio.fuse.write import draft
 from tests.e2e import cluster as clusters
 from tests.e2e.cluster import Cluster
 from tests.mutation import mutants

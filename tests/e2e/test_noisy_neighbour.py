@@ -12,7 +12,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from pyalluxio.client import FileSystem
-from pyalluxio.wire.tls import Tls, client_context
+from pyalluxio.wire.auth.tls import Tls, client_context
 from tests.e2e import cluster, neighbours
 from tests.e2e.neighbours import Neighbours, calls, pipe
 

@@ -20,10 +20,10 @@ from pyalluxio.client.file_info import BlockInfo
 from pyalluxio.client.official_hashes import by_hash
 from pyalluxio.client.ownership import ranked
 from pyalluxio.client.read.block_reader import UfsBlock
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.blocks.small_blocks import WORKER
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import WORKER
 from tests.e2e.cluster import HOST, Cluster, running
 from tests.peer import official
 from tests.waiting import wait_until

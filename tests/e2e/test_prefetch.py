@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from pyalluxio import AsyncFileSystem, FileSystem
 from pyalluxio.client.read import block_batches, prefetching
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, PermissionDenied, Unimplemented
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from tests import generated_bucket as generated
 from tests.e2e import cluster, mounted, proxy
 from tests.generated_bucket import Folder, GeneratedBucket, generated_bucket

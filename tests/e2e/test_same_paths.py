@@ -19,7 +19,7 @@ from pyalluxio.client.file_info import MountPoint
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.fsspec import cache_s3
 from pyalluxio.fsspec.bucket_mounts import BucketMounts
-from pyalluxio.fuse import links
+from pyalluxio.fuse.inodes import links
 from tests.e2e import cluster as clusters
 from tests.e2e import mounted, proxy
 from tests.e2e.cluster import Cluster

@@ -15,12 +15,12 @@ from pyalluxio.client.masters import tokens
 from pyalluxio.errors import LoginRefused, Unauthenticated
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.master.backup.restore import SOURCE
-from pyalluxio.wire.callers import NODE_UNIT
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.callers import NODE_UNIT
+from pyalluxio.wire.auth.tls import CA, ENABLED, Tls
+from pyalluxio.wire.auth.verifier import INTERVAL
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.journal_master_pb2 import GetNodeStatePRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import CA, ENABLED, Tls
-from pyalluxio.wire.verifier import INTERVAL
 from tests.certificates import Authority
 from tests.e2e import cluster, quorum, secure
 from tests.e2e.cluster import Cluster, alluxio

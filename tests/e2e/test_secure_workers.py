@@ -25,17 +25,17 @@ from pyalluxio.client.read import looked_up
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import NotFound, PermissionDenied, Status, Unauthenticated
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.descriptor_socket import DescriptorClient
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, FIRST_READS, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_link_pb2 as links
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as files
 from pyalluxio.wire.gen import first_read_pb2
 from pyalluxio.wire.gen import small_block_pb2 as small
 from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
+from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import BLOCK_LINKS, FIRST_READS, SMALL_BLOCKS, WORKER
-from pyalluxio.wire.tls import Tls
 from tests.e2e import secure
 from tests.e2e.cluster import HOST, PROCESSES
 from tests.e2e.secure import SecureCluster

@@ -18,12 +18,12 @@ from pyalluxio.errors import PermissionDenied, Unimplemented
 from pyalluxio.journal.transport.options import path
 from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.metastore.snapshots import FORMAT
-from pyalluxio.master.rpc import file_worker_service
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.master.rpc.files import file_worker_service
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.file_system_master_pb2 import GetUfsInfoPRequest
 from pyalluxio.wire.gen.raft_journal_pb2 import LatestSnapshotInfoPRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls, client_context
 from tests.certificates import Authority
 from tests.e2e import cluster, quorum
 from tests.e2e.cluster import HOST, Cluster, ServerProcess, alluxio

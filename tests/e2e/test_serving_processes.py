@@ -17,12 +17,12 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated
 from pyalluxio.processes.local import proc, ready
-from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
-from pyalluxio.wire.frames import data_of_read_response, write_request
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.blocks.frames import data_of_read_response, write_request
+from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls
 from pyalluxio.worker.rpc.service import SERVICE
 from tests.certificates import Authority
 from tests.e2e import cluster

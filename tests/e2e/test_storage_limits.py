@@ -22,7 +22,7 @@ from pyalluxio.client.ownership import owner
 from pyalluxio.client.read.block_reader import UfsBlock
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ufs.limits import BANDWIDTH_KEY, MASTER_REQUESTS_KEY, REQUESTS_KEY, WAITED
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc.owner_relay import STALL_S

@@ -17,7 +17,7 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio import storage_options
-from pyalluxio.wire.tls import CA
+from pyalluxio.wire.auth.tls import CA
 from tests.e2e import cluster, proxy, secure
 from tests.e2e.cluster import HOST
 from tests.e2e.test_light_client import PROJECT, lay_out

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio import AsyncFileSystem
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.methods import method

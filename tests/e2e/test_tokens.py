@@ -18,10 +18,10 @@ from pyalluxio.cli.lazy import LazyGroup
 from pyalluxio.client.masters import tokens
 from pyalluxio.errors import AlluxioError, LoginRefused, PermissionDenied, Unauthenticated
 from pyalluxio.master.rpc import configuration_service
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.auth.verifier import INTERVAL
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls
-from pyalluxio.wire.verifier import INTERVAL
 from tests import oidc
 from tests.e2e import secure
 from tests.e2e.cluster import HOST, PROCESSES, alluxio

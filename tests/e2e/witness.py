@@ -12,7 +12,7 @@ import asyncio
 import random
 import sys
 
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from tests.e2e.history import History, ask_directly
 from tests.waiting import until
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pyalluxio.processes.local import proc, ready
-from pyalluxio.wire.tls import Tls, client_context
+from pyalluxio.wire.auth.tls import Tls, client_context
 from tests.e2e.cluster import HOST, ServerProcess
 from tests.waiting import wait_until
 

@@ -24,10 +24,10 @@ from pyalluxio.journal.disk import meta_file, record, segment
 from pyalluxio.journal.disk.segment import SegmentName
 from pyalluxio.master.metastore.snapshots import Snapshot, Snapshots
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, HardState, LogPosition, Peer, PeerId
-from pyalluxio.wire import job_configs, load_request
-from pyalluxio.wire.frames import read_varint, varint
+from pyalluxio.wire.blocks.frames import read_varint, varint
 from pyalluxio.wire.gen.file_system_master_pb2 import LoadJobPOptions
-from pyalluxio.wire.java_stream import NotReadable
+from pyalluxio.wire.java import job_configs, load_request
+from pyalluxio.wire.java.java_stream import NotReadable
 
 TESTS = Path(__file__).parents[1]
 OFFICIAL = TESTS / "unit" / "journal" / "data" / "official-2.9.6"

@@ -9,9 +9,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from pyalluxio.fairness.token_bucket import SAVED_MS
-from pyalluxio.master.jobs.load_job import Block, FilePart, LoadJob
-from pyalluxio.master.jobs.scheduler import Batch, Limits, Scheduler
-from pyalluxio.master.jobs.task_queue import RETRIES, Refusal
+from pyalluxio.master.jobs.file_parts import Block, FilePart
+from pyalluxio.master.jobs.load.load_job import LoadJob
+from pyalluxio.master.jobs.scheduling.scheduler import Batch, Limits, Scheduler
+from pyalluxio.master.jobs.scheduling.task_queue import RETRIES, Refusal
 
 LIMITS = Limits(batch_blocks=3, batch_bytes=100, batches_per_worker=2, batches=5)
 WORKERS = st.integers(1, 4)

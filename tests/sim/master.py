@@ -25,8 +25,8 @@ from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.list_status import ListRequest
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
-from pyalluxio.master.rpc.reply_cache import ReplyCache
-from pyalluxio.wire.groups import GroupMapping
+from pyalluxio.master.rpc.files.reply_cache import ReplyCache
+from pyalluxio.wire.auth.groups import GroupMapping
 from tests.configuration import conf_of
 from tests.sim.disk import Crash
 

@@ -9,7 +9,13 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import UfsAccessDenied, UfsError
-from pyalluxio.master.namespace.storage_health import LATE_WAIT_S, SILENCE_S, SLOW_S, StorageFailed, StorageHealth
+from pyalluxio.master.namespace.storage.storage_health import (
+    LATE_WAIT_S,
+    SILENCE_S,
+    SLOW_S,
+    StorageFailed,
+    StorageHealth,
+)
 from pyalluxio.retry import now_s
 from tests.sim.loop import VirtualLoop
 

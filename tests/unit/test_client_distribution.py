@@ -27,7 +27,7 @@ OPTIONAL = {
     ("pyalluxio.client.blocking.session", "uvloop"),  # else the loop of asyncio
     ("pyalluxio.conf.host", "pwd"),  # not on Windows
     ("pyalluxio.ufs.attributes", "defusedxml"),  # for replies of buckets
-    ("pyalluxio.wire.callers", "cryptography"),  # for servers
+    ("pyalluxio.wire.auth.callers", "cryptography"),  # for servers
 }
 
 

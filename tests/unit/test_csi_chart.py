@@ -11,7 +11,7 @@ import pytest
 
 from pyalluxio.cli import csi
 from pyalluxio.processes.setup import authority
-from pyalluxio.wire.callers import NODE_NAME
+from pyalluxio.wire.auth.callers import NODE_NAME
 from tests.certificates import Authority
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused

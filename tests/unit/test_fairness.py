@@ -16,7 +16,7 @@ from pyalluxio.fairness.queue import NODES, FairQueue
 from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.fairness.throttle import Throttle
 from pyalluxio.fairness.turns import Turns, current_share
-from pyalluxio.master.namespace.storage_health import StorageHealth
+from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.ufs.limits import Allowance, Limiter, storage_timeout, urgently
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.wire.gen.storage_limit_pb2 import AllowanceResponse

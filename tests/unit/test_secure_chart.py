@@ -13,8 +13,8 @@ import pytest
 
 from pyalluxio.conf import validate
 from pyalluxio.processes.setup import authority
-from pyalluxio.wire import tls
-from pyalluxio.wire.callers import NODE_NAME
+from pyalluxio.wire.auth import tls
+from pyalluxio.wire.auth.callers import NODE_NAME
 from tests.certificates import Authority
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.conf import TABLE
-from pyalluxio.wire.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, complaint
+from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, complaint
 from tests.configuration import conf_of
 
 PAGE = (Path(__file__).parents[2] / "docs/operate/security.md").read_text()

@@ -309,7 +309,7 @@ def test_every_connection_knows_of_tls() -> None:
     found = []
     for name, tree in trees(program_files()):
         for node in ast.walk(tree):
-            if not isinstance(node, ast.Call) or name == "src/pyalluxio/wire/tls.py":
+            if not isinstance(node, ast.Call) or name == "src/pyalluxio/wire/auth/tls.py":
                 continue
             called = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
             is_thoughtless = called == "ChannelOptions" and "tls" not in {each.arg for each in node.keywords}

@@ -10,7 +10,7 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.settings import SettingCodes
 
-from pyalluxio.wire.http2.messages import prefix
+from pyalluxio.wire.server.http2.messages import prefix
 
 
 def framed(*messages: bytes) -> bytes:

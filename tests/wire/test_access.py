@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.errors import AccessDenied, ConfigurationError, Unauthenticated
-from pyalluxio.wire.access import RULES, Access, rule_of
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.handlers import Call, Handler
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.sasl import NODE, Identity
+from pyalluxio.wire.auth.tls import ENABLED, SECURE
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.options import PERMISSIONS, authenticator
-from pyalluxio.wire.sasl import NODE, Identity
-from pyalluxio.wire.tls import ENABLED, SECURE
+from pyalluxio.wire.server.access import RULES, Access, rule_of
+from pyalluxio.wire.server.handlers import Call, Handler
+from pyalluxio.wire.server.options import PERMISSIONS, authenticator
 from tests.configuration import conf_of
 
 OF_A_NODE = Call(Identity("root", "root", NODE))

@@ -9,13 +9,13 @@ import pytest
 from pyalluxio.errors import NotFound, Unauthenticated
 from pyalluxio.master.rpc import configuration_service
 from pyalluxio.master.rpc.configuration_service import OPEN_RPCS, CurrentConfiguration, MetaMasterConfigurationService
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import meta_master_pb2
 from pyalluxio.wire.gen.common_pb2 import CommandType
-from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import Server
 from tests.configuration import conf_of
 from tests.unit.master.block_master_fakes import Fixture, block_list, first_message, net_address
 

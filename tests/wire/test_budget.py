@@ -12,18 +12,18 @@ import pytest
 
 from pyalluxio.errors import Status, Unauthenticated
 from pyalluxio.wire import budget as limits
-from pyalluxio.wire import server as servers
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.budget import OPEN_MESSAGE_BYTES_MAX, REPLIES_OVERSHOOT, Account, Budget
-from pyalluxio.wire.channel import Channel
-from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPRequest
-from pyalluxio.wire.handlers import Call, handlers_of
-from pyalluxio.wire.http2 import frames
-from pyalluxio.wire.http2.messages import prefix
+from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server import server as servers
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.http2 import frames
+from pyalluxio.wire.server.http2.messages import prefix
+from pyalluxio.wire.server.server import Server
 from tests.scale import rounds
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers

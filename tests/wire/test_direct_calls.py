@@ -25,17 +25,18 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.obs.request_id import Named, current_request
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.direct import call_frames, direct_link, direct_port
-from pyalluxio.wire.direct.call_frames import FRAMING, frame
+from pyalluxio.wire.auth.sasl import Identity, Impersonation, build_plain, parse_plain
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
-from pyalluxio.wire.link_frames import FrameReader
+from pyalluxio.wire.links import call_frames, direct_link
+from pyalluxio.wire.links.call_frames import FRAMING, frame
+from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity, Impersonation, build_plain, parse_plain
-from pyalluxio.wire.sasl_service import Authenticator
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server import direct_port
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.sasl_service import Authenticator
+from pyalluxio.wire.server.server import Server
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
 
@@ -278,7 +279,7 @@ async def test_the_server_sees_that_the_channel_is_in_use(
 PROGRAM = """
 import asyncio, os, signal, sys, time
 from pyalluxio.client.blocking.session import Session
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.methods import method
 
 async def use():

@@ -13,15 +13,16 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.wire.callers import common_name_of
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.direct import call_frames, direct_link, direct_port
-from pyalluxio.wire.encryption import HANDSHAKE_BYTES
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.auth.callers import common_name_of
+from pyalluxio.wire.auth.tls import ServerContexts, Tls, client_context
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
-from pyalluxio.wire.handlers import Call, handlers_of
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.tls import ServerContexts, Tls, client_context
+from pyalluxio.wire.links import call_frames, direct_link
+from pyalluxio.wire.links.encryption import HANDSHAKE_BYTES
+from pyalluxio.wire.server import direct_port
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.server import Server
 from tests.certificates import Authority
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, status_request

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, InvariantViolated, NotLeader, Status
-from pyalluxio.wire.dispatcher import Dispatcher
-from pyalluxio.wire.handlers import Call, Handler
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.dispatcher import Dispatcher
+from pyalluxio.wire.server.handlers import Call, Handler
 from tests.waiting import until
 from tests.wire.conftest import BLOCK_SERVICE, FILE_SERVICE, WORKER_SERVICE
 

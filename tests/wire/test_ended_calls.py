@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotLeader, Unavailable
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call, handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.server import Server
 from tests.waiting import until
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"

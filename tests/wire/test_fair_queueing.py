@@ -15,17 +15,18 @@ import pytest
 
 from pyalluxio.errors import Unavailable
 from pyalluxio.fairness import intake, turns
-from pyalluxio.wire import engine as engines
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget
-from pyalluxio.wire.call_times import OTHER_USERS, USERS_MAX, CallTimes
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.direct import call_frames, direct_port
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
-from pyalluxio.wire.handlers import Call, handlers_of
+from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.methods import Method, method
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server import direct_port
+from pyalluxio.wire.server import engine as engines
+from pyalluxio.wire.server.call_times import OTHER_USERS, USERS_MAX, CallTimes
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.server import Server
 from tests.waiting import until
 from tests.wire.conftest import BLOCK_SERVICE, FILE_SERVICE
 from tests.wire.http2_client import Client, framed

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyalluxio.errors import RemoteProtocolError
-from pyalluxio.wire import frames
+from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 
 

@@ -10,9 +10,9 @@ import pytest
 LISTEN = """
 import asyncio, pathlib
 from pyalluxio.journal.transport.direct.handshake import Listener
-from pyalluxio.wire.direct.direct_port import DirectPort
-from pyalluxio.wire.dispatcher import Dispatcher
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.server.direct_port import DirectPort
+from pyalluxio.wire.server.dispatcher import Dispatcher
+from pyalluxio.wire.server.engine import ServerOptions
 
 async def ports(wanted):
     journal, calls = Listener("own", None, None, print), DirectPort(Dispatcher(()), None, ServerOptions(), None)

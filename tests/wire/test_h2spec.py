@@ -1,4 +1,4 @@
-"""h2spec, the conformance suite of HTTP/2, against `wire/http2`. docs/internals/http2.md explains the exceptions."""
+"""h2spec, the conformance suite of HTTP/2, against our server. docs/internals/http2.md explains the exceptions."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from xml.etree import ElementTree
 import pytest
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.engine import ServerOptions
-from pyalluxio.wire.handlers import Call, Handler
-from pyalluxio.wire.http2 import headers
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, Handler
+from pyalluxio.wire.server.http2 import headers
+from pyalluxio.wire.server.server import Server
 from tests.certificates import Authority
 from tests.wire.conftest import WORKER_SERVICE
 from tests.wire.test_tls import HOST, tls_of

@@ -12,10 +12,10 @@ from hpack import Encoder
 
 from pyalluxio.errors import RemoteProtocolError, ResourceExhausted, Status, Unimplemented
 from pyalluxio.wire.budget import Budget
-from pyalluxio.wire.http2 import connection, frames, headers
-from pyalluxio.wire.http2.connection import STREAM_WINDOW_BYTES, Connection, Stream
-from pyalluxio.wire.http2.frames import Violation, frame
-from pyalluxio.wire.http2.messages import PREFIX_BYTES, prefix
+from pyalluxio.wire.server.http2 import connection, frames, headers
+from pyalluxio.wire.server.http2.connection import STREAM_WINDOW_BYTES, Connection, Stream
+from pyalluxio.wire.server.http2.frames import Violation, frame
+from pyalluxio.wire.server.http2.messages import PREFIX_BYTES, prefix
 from pyalluxio.wire.status import clip
 from tests.wire.http2_client import Client, framed
 

@@ -15,13 +15,13 @@ import pytest
 import uvloop
 
 from pyalluxio.errors import Status
-from pyalluxio.wire.engine import ServerOptions
-from pyalluxio.wire.handlers import Call, handlers_of
-from pyalluxio.wire.http2 import engine, frames
-from pyalluxio.wire.http2.listening import peer_name
-from pyalluxio.wire.sasl_service import Authenticator
-from pyalluxio.wire.server import ASYNCIO, Server
-from pyalluxio.wire.tls import client_context
+from pyalluxio.wire.auth.tls import client_context
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.http2 import engine, frames
+from pyalluxio.wire.server.http2.listening import peer_name
+from pyalluxio.wire.server.sasl_service import Authenticator
+from pyalluxio.wire.server.server import ASYNCIO, Server
 from tests.waiting import pace, wait_until
 from tests.wire.conftest import WORKER_SERVICE
 from tests.wire.http2_client import Client, framed

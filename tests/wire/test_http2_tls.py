@@ -1,4 +1,4 @@
-"""The bounds of `wire/http2` hold with TLS: for handshakes, for our client, and for a plain client of grpcio."""
+"""The bounds of `wire/server/http2` hold with TLS: for handshakes, for our client, and for a plain client of grpcio."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ import grpc
 import pytest
 
 from pyalluxio.errors import ResourceExhausted
-from pyalluxio.wire import version_service
+from pyalluxio.wire.auth.callers import names_of
+from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER
+from pyalluxio.wire.auth.tls import ServerContexts, Tls, client_context, connect_async
 from pyalluxio.wire.budget import OPEN_MESSAGE_BYTES_MAX
-from pyalluxio.wire.callers import names_of
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.encryption import HANDSHAKE_BYTES, RECORD_BYTES, TlsSession
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
-from pyalluxio.wire.handlers import Call, handlers_of
-from pyalluxio.wire.http2 import engine, frames
+from pyalluxio.wire.links.encryption import HANDSHAKE_BYTES, RECORD_BYTES, TlsSession
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import CHANNEL_ID_HEADER
-from pyalluxio.wire.server import ASYNCIO, GRPCIO, Server
-from pyalluxio.wire.tls import ServerContexts, Tls, client_context, connect_async
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.http2 import engine, frames
+from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
 from tests.certificates import Authority
 from tests.scale import rounds
 from tests.waiting import until

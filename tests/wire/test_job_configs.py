@@ -11,10 +11,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.wire import job_configs, load_request
 from pyalluxio.wire.gen.file_system_master_pb2 import LoadJobPOptions
-from pyalluxio.wire.java_stream import FIRST_HANDLE, SIZE_BYTES_MAX, NotReadable, Tag
-from pyalluxio.wire.job_configs import (
+from pyalluxio.wire.java import job_configs, load_request
+from pyalluxio.wire.java.java_stream import FIRST_HANDLE, SIZE_BYTES_MAX, NotReadable, Tag
+from pyalluxio.wire.java.job_configs import (
     BatchedJobConfig,
     CompositeConfig,
     JobConfig,

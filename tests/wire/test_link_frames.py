@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from pyalluxio.client import copy_process
 from pyalluxio.errors import RemoteProtocolError
 from pyalluxio.journal.transport.direct import links
-from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.link_frames import Frame, FrameReader, Framing
+from pyalluxio.wire.links import call_frames
+from pyalluxio.wire.links.link_frames import Frame, FrameReader, Framing
 from pyalluxio.worker.serving import link
 
 FRAMINGS = {"direct calls": call_frames.FRAMING, "journal": links.FRAMING, "serving process": link.FRAMING}

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.wire import own_user
-from pyalluxio.wire.listener import Listener, Slot
+from pyalluxio.wire.server import own_user
+from pyalluxio.wire.server.listener import Listener, Slot
 from tests.waiting import until
 from tests.wire.test_http2_engine import WRITE, on_uvloop, served
 
@@ -116,7 +116,7 @@ async def test_a_grpc_connection_is_idle_only_without_calls() -> None:
 WITHOUT_DESCRIPTORS = """
 import contextlib, os, pathlib, resource, sys
 from pyalluxio.journal.disk.meta_file import replace_file
-from pyalluxio.wire import open_files
+from pyalluxio.wire.server import open_files
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256))
 assert open_files.raise_limit() == 240

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pyalluxio.wire import java_stream, load_request
 from pyalluxio.wire.gen.file_system_master_pb2 import LoadJobPOptions
-from pyalluxio.wire.java_stream import NotReadable
-from pyalluxio.wire.load_request import LoadRequest
+from pyalluxio.wire.java import java_stream, load_request
+from pyalluxio.wire.java.java_stream import NotReadable
+from pyalluxio.wire.java.load_request import LoadRequest
 
 RECORDED = bytes.fromhex(
     "aced00057372001a616c6c7578696f2e6a6f622e4c6f61644a6f6252657175657374c716bcd55b627e370200024c00086d4f7074696f6e73"

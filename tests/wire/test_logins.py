@@ -11,18 +11,19 @@ from datetime import timedelta
 import pytest
 
 from pyalluxio.errors import AlluxioError, ConfigurationError, LoginRefused, TlsRefused, Unauthenticated, Unavailable
-from pyalluxio.wire import sasl_service, verifier
-from pyalluxio.wire.callers import NODE_UNIT
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.credentials import TOKEN_PREFIX, Credential
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.auth import verifier
+from pyalluxio.wire.auth.callers import NODE_UNIT
+from pyalluxio.wire.auth.credentials import TOKEN_PREFIX, Credential
+from pyalluxio.wire.auth.sasl import CERTIFICATE, TOKEN, Identity
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.auth.verifier import Verdict, Verifier
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import CERTIFICATE, TOKEN, Identity
-from pyalluxio.wire.sasl_service import Authenticator
-from pyalluxio.wire.tls import Tls
-from pyalluxio.wire.verifier import Verdict, Verifier
+from pyalluxio.wire.server import sasl_service
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.sasl_service import Authenticator
 from tests.certificates import Authority, Files
 from tests.waiting import until, until_answered
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, all_handlers

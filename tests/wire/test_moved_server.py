@@ -9,7 +9,7 @@ import threading
 import pytest
 from grpc import ChannelConnectivity
 
-from pyalluxio.wire.moved_server import MovedServer
+from pyalluxio.wire.client.moved_server import MovedServer
 
 IDLE, READY, FAILING = ChannelConnectivity.IDLE, ChannelConnectivity.READY, ChannelConnectivity.TRANSIENT_FAILURE
 TIMED_OUT = "failed to connect to all addresses; last error: UNKNOWN: ipv4:10.0.0.12:29999: connect() timed out"

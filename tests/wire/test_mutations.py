@@ -24,20 +24,20 @@ from pyalluxio.raft.messages import (
     LogPosition,
     Peer,
 )
+from pyalluxio.wire.auth.sasl import build_plain
+from pyalluxio.wire.blocks.frames import data_of_read_response, data_of_write_request, write_request
 from pyalluxio.wire.budget import Budget
-from pyalluxio.wire.channel import Channel
-from pyalluxio.wire.direct import call_frames
-from pyalluxio.wire.direct.direct_link import Connection as ClientConnection
-from pyalluxio.wire.direct.direct_link import LinkLimits
-from pyalluxio.wire.frames import data_of_read_response, data_of_write_request, write_request
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import block_worker_pb2, sasl_pb2
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.http2 import frames, headers
-from pyalluxio.wire.http2.connection import Connection
-from pyalluxio.wire.link_frames import FrameReader
+from pyalluxio.wire.links import call_frames
+from pyalluxio.wire.links.direct_link import Connection as ClientConnection
+from pyalluxio.wire.links.direct_link import LinkLimits
+from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import build_plain
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import Call
+from pyalluxio.wire.server.http2 import frames, headers
+from pyalluxio.wire.server.http2.connection import Connection
+from pyalluxio.wire.server.server import Server
 from tests.mutation import mutants
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request

@@ -6,10 +6,10 @@ import pytest
 
 from pyalluxio.client.masters.connection import IMPERSONATED, channel_options
 from pyalluxio.errors import ConfigurationError, Unauthenticated
-from pyalluxio.wire.groups import GroupMapping, system_groups
-from pyalluxio.wire.http2.engine import AsyncioEngine
-from pyalluxio.wire.options import authenticator, impersonation, server_options
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.auth.groups import GroupMapping, system_groups
+from pyalluxio.wire.server.http2.engine import AsyncioEngine
+from pyalluxio.wire.server.options import authenticator, impersonation, server_options
+from pyalluxio.wire.server.server import Server
 from tests.configuration import conf_of
 
 

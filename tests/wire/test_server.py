@@ -28,13 +28,13 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.obs.request_id import Named, current_request
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.sasl import ChannelRegistry, Impersonation
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2, file_system_master_pb2, sasl_pb2, version_pb2
-from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import SERVICES, Method, method, methods_of
-from pyalluxio.wire.sasl import ChannelRegistry, Impersonation
-from pyalluxio.wire.sasl_service import Authenticator
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.sasl_service import Authenticator
+from pyalluxio.wire.server.server import Server
 from tests.waiting import until
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request
 
@@ -277,7 +277,7 @@ async def test_killed_client_is_forgotten(server: Server) -> None:
     """A client that is killed closes its socket; its identity must be deleted with it."""
     script = (
         "import asyncio,os,sys\n"
-        "from pyalluxio.wire.channel import Channel\n"
+        "from pyalluxio.wire.client.channel import Channel\n"
         "async def main():\n"
         f"    channel = Channel('127.0.0.1:{server.port}')\n"
         "    await channel.connect()\n"
@@ -490,7 +490,7 @@ async def test_port_in_use_is_reported(engine: str) -> None:
 
 async def test_standby_refuses_the_version_quickly(start_server: Callable[..., Any]) -> None:
     """Clients look for the leader with this call; any other code would end their search."""
-    from pyalluxio.wire import version_service
+    from pyalluxio.wire.server import version_service
 
     service = version_service.ServiceVersionService({"META_MASTER_CLIENT_SERVICE"}, is_leading=lambda: False)
     server = await start_server(handlers_of(version_service.SERVICE, service, authenticated=False))
@@ -508,7 +508,7 @@ async def test_standby_refuses_the_version_quickly(start_server: Callable[..., A
 
 async def test_standby_names_the_leader_to_those_who_ask(start_server: Callable[..., Any]) -> None:
     """Clients whose list is older than the quorum find it so; official ones must get their refusal all the same."""
-    from pyalluxio.wire import version_service
+    from pyalluxio.wire.server import version_service
 
     leader = "m4:19998"
 
@@ -531,7 +531,7 @@ async def test_standby_names_the_leader_to_those_who_ask(start_server: Callable[
 
 
 def test_registry_is_bounded() -> None:
-    from pyalluxio.wire.sasl import Identity
+    from pyalluxio.wire.auth.sasl import Identity
 
     registry = ChannelRegistry(channels_max=2)
     registry.register("a", Identity("u", "u"), 0)

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import ConfigurationError, TlsRefused, Unavailable
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.engine import ServerOptions
+from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, covers
+from pyalluxio.wire.auth.tls import Files as FilesOfTls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import ASYNCIO, GRPCIO, Server
-from pyalluxio.wire.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, covers
-from pyalluxio.wire.tls import Files as FilesOfTls
+from pyalluxio.wire.server.engine import ServerOptions
+from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
 from tests import certificates
 from tests.certificates import Authority
 from tests.configuration import conf_of

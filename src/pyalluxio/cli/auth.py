@@ -17,7 +17,7 @@ from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.cli.master_calls import ask
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.wire.credentials import SECRET_LENGTH_MAX, parse_serial, utc
+from pyalluxio.wire.auth.credentials import SECRET_LENGTH_MAX, parse_serial, utc
 
 if TYPE_CHECKING:
     from pyalluxio.client.admin.auth import Auth, Token

@@ -19,8 +19,8 @@ from pyalluxio.processes import local_cluster
 from pyalluxio.processes.setup import authority, secure_files
 from pyalluxio.processes.setup.authority import AUTHORITY_DAYS, Authority
 from pyalluxio.processes.setup.secure_files import CA_FILE, write_file
-from pyalluxio.wire import tls
-from pyalluxio.wire.callers import NODE_NAME
+from pyalluxio.wire.auth import tls
+from pyalluxio.wire.auth.callers import NODE_NAME
 
 CERTIFICATE_FILE, KEY_FILE = "user.pem", "user.key"
 # No colons or commas, which separate names in ACLs and in properties.

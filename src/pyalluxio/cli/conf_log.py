@@ -14,7 +14,7 @@ from pyalluxio.errors import NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.cli.cluster.running import Running
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
 
 @click.command("log", context_settings=HELP_NAMES)

@@ -101,7 +101,7 @@ def mounter(invocation: Invocation, endpoint: str, state: str) -> None:
       alluxio csi mounter --endpoint /csi/mounter.sock --state /run/alluxio-csi
     """
     from pyalluxio.csi.mounter import Mounter
-    from pyalluxio.fuse import device
+    from pyalluxio.fuse.kernel import device
     from pyalluxio.processes.local import handover
 
     device.require_fuse()

@@ -195,7 +195,7 @@ async def _clear(
 
     from pyalluxio.cli.reports.info_report import worker_infos
     from pyalluxio.client.masters.connection import channel_options
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
     from pyalluxio.wire.gen import block_worker_pb2, metric_master_pb2
     from pyalluxio.wire.methods import method
 

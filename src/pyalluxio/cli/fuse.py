@@ -18,8 +18,8 @@ from pyalluxio.cli.forms import form_options, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotDirectory, NotFound
-from pyalluxio.fuse import device, mount_table, options
-from pyalluxio.fuse.options import MountOptions
+from pyalluxio.fuse.kernel import device, mount_table, options
+from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.processes import mount_launch, mount_supervisor
 from pyalluxio.processes.local import background, proc
 from pyalluxio.processes.mount_launch import Launch, Supervised

@@ -10,7 +10,7 @@ import click
 from pyalluxio.cli import fuse
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES, LazyGroup, Place
-from pyalluxio.fuse import options
+from pyalluxio.fuse.kernel import options
 
 of_2_9 = LazyGroup(
     "alluxio-fuse",

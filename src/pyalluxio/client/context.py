@@ -16,7 +16,7 @@ from pyalluxio import retry
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Unavailable
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo

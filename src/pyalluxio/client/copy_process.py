@@ -20,7 +20,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.obs import log as log_settings
 from pyalluxio.wire.gen import copy_pb2 as pb
-from pyalluxio.wire.link_frames import Framing
+from pyalluxio.wire.links.link_frames import Framing
 
 log = logging.getLogger(__name__)
 

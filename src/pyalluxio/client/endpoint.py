@@ -20,7 +20,7 @@ from pyalluxio.client.masters.connection import login_user
 from pyalluxio.conf.addresses import own_machine
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
 from pyalluxio.passwords import MASK
-from pyalluxio.wire import tls
+from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)
 

@@ -352,7 +352,7 @@ class AsyncFileSystem(PathCalls):
         partial_listing  do not count the files first, so that the total remains unknown
         """
         from pyalluxio.client.admin.metadata_walk import sync_if_due
-        from pyalluxio.wire import load_request
+        from pyalluxio.wire.java import load_request
 
         path = self._path_to_read(path)
         await sync_if_due(self._master, self.configuration, path)

@@ -34,9 +34,9 @@ from pyalluxio.errors import (
     NotDirectory,
     NotFound,
 )
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress

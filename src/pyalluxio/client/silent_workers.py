@@ -26,7 +26,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Status, Unavailable
 from pyalluxio.hedging.policy import REPLICA_AFTER_S, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:

@@ -36,7 +36,7 @@ from pyalluxio.errors import (
     Unauthenticated,
     Unavailable,
 )
-from pyalluxio.fuse import device, mount_table
+from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.wire.gen import csi_pb2 as pb
 
 log = logging.getLogger(__name__)

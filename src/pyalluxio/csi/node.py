@@ -15,7 +15,7 @@ import grpc
 from pyalluxio.csi.server import Call, Services, capabilities, constant
 from pyalluxio.csi.volume_options import folder_of, mount_options, require
 from pyalluxio.errors import InvalidArgument, Status, Unauthenticated, Unavailable, from_status
-from pyalluxio.wire.credentials import check_form
+from pyalluxio.wire.auth.credentials import check_form
 from pyalluxio.wire.gen import csi_pb2 as pb
 
 MOUNTER = "pyalluxio.csi.Mounter"

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument, NotFound
-from pyalluxio.fuse import options
+from pyalluxio.fuse.kernel import options
 from pyalluxio.wire.gen.csi_pb2 import VolumeCapability
 
 ALLOWED = frozenset({

@@ -20,7 +20,7 @@ from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
 from pyalluxio.portable import at_fork
-from pyalluxio.wire import channel, grpc_after_fork
+from pyalluxio.wire.client import channel, grpc_after_fork
 
 CLOSE_TIMEOUT_S = 5.0
 # Tables are listed and then opened file by file, each after a look whether it is there.

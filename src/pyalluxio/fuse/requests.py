@@ -12,24 +12,24 @@ from functools import partial
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.fuse import protocol
-from pyalluxio.fuse.attributes import SYMLINK, Attributes, inode_number, kind_of
-from pyalluxio.fuse.connection import Answering, Handler
-from pyalluxio.fuse.continuation import Continuation
-from pyalluxio.fuse.files import Files, is_writing
-from pyalluxio.fuse.interrupted import InterruptedChanges
-from pyalluxio.fuse.links import is_unclear
-from pyalluxio.fuse.listing import Listing, Listings
-from pyalluxio.fuse.local_users import ClusterUser, LocalUsers, acting_as
-from pyalluxio.fuse.metadata import Metadata, Wanted
-from pyalluxio.fuse.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
-from pyalluxio.fuse.names import Names, existing_name, new_name
-from pyalluxio.fuse.nodes import Node
-from pyalluxio.fuse.passthrough import Passthrough
-from pyalluxio.fuse.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request, names
-from pyalluxio.fuse.refusals import Refused, errno_of, is_worth_logging
-from pyalluxio.fuse.shared_memory import SharedMemory
-from pyalluxio.fuse.tree import Tree
+from pyalluxio.fuse.inodes.attributes import SYMLINK, Attributes, inode_number, kind_of
+from pyalluxio.fuse.inodes.links import is_unclear
+from pyalluxio.fuse.inodes.local_users import ClusterUser, LocalUsers, acting_as
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import protocol
+from pyalluxio.fuse.kernel.connection import Answering, Handler
+from pyalluxio.fuse.kernel.mount_table import PATH_ATTRIBUTE, PID_ATTRIBUTE
+from pyalluxio.fuse.kernel.protocol import NUMBER, TRANSFER_IN, WORD, Op, Request, names
+from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_worth_logging
+from pyalluxio.fuse.kernel.shared_memory import SharedMemory
+from pyalluxio.fuse.ops.files import Files, is_writing
+from pyalluxio.fuse.ops.listing import Listing, Listings
+from pyalluxio.fuse.ops.metadata import Metadata, Wanted
+from pyalluxio.fuse.ops.names import Names, existing_name, new_name
+from pyalluxio.fuse.read.passthrough import Passthrough
+from pyalluxio.fuse.recovery.continuation import Continuation
+from pyalluxio.fuse.recovery.interrupted import InterruptedChanges
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from pyalluxio.journal.entries import (
     InodeDirectoryEntry,
     InodeFileEntry,
 )
-from pyalluxio.wire.frames import read_varint, varint
+from pyalluxio.wire.blocks.frames import read_varint, varint
 
 PART_BYTES = 256 << 10
 # The journal does not accept larger entries either, so a larger number is not a length.

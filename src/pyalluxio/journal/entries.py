@@ -468,7 +468,7 @@ class CatalogEntry(Struct):
 
 
 class TokenEntry(Struct):
-    """A token that the cluster has issued; `wire/credentials.py` describes its hash, and `Identity` its limits.
+    """A token that the cluster has issued; `wire/auth/credentials.py` describes its hash, and `Identity` its limits.
 
     creator  the user who created it
     parent   the credential with which it was created, as "token:ID" or "certificate:SERIAL"; it is revoked with that

@@ -29,21 +29,21 @@ from pyalluxio.master.cluster.shares import Shares
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
-from pyalluxio.master.jobs.copy_calls import CopyCalls
-from pyalluxio.master.jobs.copy_run import CopyKind, CopyParts
-from pyalluxio.master.jobs.dispatcher import Dispatcher
-from pyalluxio.master.jobs.free_run import FreeKind
+from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
+from pyalluxio.master.jobs.copy.copy_run import CopyKind, CopyParts
 from pyalluxio.master.jobs.job import JobKind
 from pyalluxio.master.jobs.jobs import Jobs
-from pyalluxio.master.jobs.load_calls import LoadCalls
-from pyalluxio.master.jobs.load_run import LoadKind, LoadParts
-from pyalluxio.master.jobs.loads import Loads
-from pyalluxio.master.jobs.persist_run import PersistKind
-from pyalluxio.master.jobs.scheduler import Limits
-from pyalluxio.master.jobs.sync_run import SyncKind
+from pyalluxio.master.jobs.load.load_calls import LoadCalls
+from pyalluxio.master.jobs.load.load_run import LoadKind, LoadParts
+from pyalluxio.master.jobs.load.loads import Loads
+from pyalluxio.master.jobs.on_master.free_run import FreeKind
+from pyalluxio.master.jobs.on_master.persist_run import PersistKind
+from pyalluxio.master.jobs.on_master.sync_run import SyncKind
+from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
+from pyalluxio.master.jobs.scheduling.scheduler import Limits
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.ufs_sync import Metadata
-from pyalluxio.master.namespace.watched_paths import WatchedPaths
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
+from pyalluxio.master.namespace.sync.watched_paths import WatchedPaths
 from pyalluxio.master.ops import block_records, bootstrap, intents, path_properties
 from pyalluxio.master.ops.context import BlockLocation
 from pyalluxio.master.periodic import PeriodicChecks, PeriodicSettings
@@ -57,9 +57,9 @@ from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.replication.replication import Replication
 from pyalluxio.master.replication.worker_calls import WorkerCalls
 from pyalluxio.master.restarting_task import restarted
-from pyalluxio.master.rpc.audit_log import AuditLog
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.master.rpc.leader_calls import LeaderCalls
+from pyalluxio.master.rpc.security.audit_log import AuditLog
 from pyalluxio.master.state.effects import (
     BlockRecorded,
     DeleteGivenUp,
@@ -70,10 +70,10 @@ from pyalluxio.master.state.effects import (
     PersistFile,
 )
 from pyalluxio.master.state.tx import BLOCKS, CLUSTER_ID, INODES, PATH_PROPERTIES, TEXTS, Store, View
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.channel import ChannelOptions
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import ChannelOptions
+from pyalluxio.wire.server.call_times import CallTimes
 
 log = logging.getLogger(__name__)
 

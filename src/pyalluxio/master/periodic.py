@@ -13,9 +13,9 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
-from pyalluxio.master.namespace import lost_versions
+from pyalluxio.master.namespace.calls import lost_versions
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage_findings import StorageFailed
+from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
 from pyalluxio.master.ops import block_records, lost_files, ttl_expire
 from pyalluxio.master.ops.context import in_batches
 from pyalluxio.path import is_temporary

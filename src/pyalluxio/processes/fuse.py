@@ -30,18 +30,18 @@ from pyalluxio.client.masters.connection import impersonated_user
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
-from pyalluxio.fuse import device, mount_table
-from pyalluxio.fuse.connection import Connection
-from pyalluxio.fuse.kept_statuses import SECURE_TIMEOUT_S
-from pyalluxio.fuse.local_users import LocalUsers
-from pyalluxio.fuse.options import MountOptions
+from pyalluxio.fuse.inodes.kept_statuses import SECURE_TIMEOUT_S
+from pyalluxio.fuse.inodes.local_users import LocalUsers
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.fuse.kernel.connection import Connection
+from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
-from pyalluxio.fuse.shared_memory import SharedMemory
-from pyalluxio.fuse.tree import Tree
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.processes.mount_launch import Supervised
-from pyalluxio.wire import tls
+from pyalluxio.wire.auth import tls
 
 log = logging.getLogger(__name__)
 

@@ -12,8 +12,8 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes import proxy_address
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.local.starting import Port
-from pyalluxio.wire.tls import ENABLED as TLS_ENABLED
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.tls import ENABLED as TLS_ENABLED
+from pyalluxio.wire.auth.tls import Tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

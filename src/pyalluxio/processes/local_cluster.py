@@ -42,7 +42,7 @@ from pyalluxio.processes.local.starting import Outcome, Port, Report
 from pyalluxio.processes.master import backup_source
 from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup import secure_files
-from pyalluxio.wire.tls import KEY, SECURE, Tls
+from pyalluxio.wire.auth.tls import KEY, SECURE, Tls
 
 HOST = "127.0.0.1"
 # Defaults for processes on a single host: a first try uses at most 1 GB of memory, and a new master does not need to

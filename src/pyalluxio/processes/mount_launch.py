@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio import system_calls
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
-from pyalluxio.fuse import shared_memory
+from pyalluxio.fuse.kernel import shared_memory
 from pyalluxio.processes import mount_supervisor as supervisor
 from pyalluxio.processes.local import proc
 

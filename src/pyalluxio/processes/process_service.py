@@ -10,7 +10,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.obs import log as log_settings
 from pyalluxio.processes.troubleshooting_data import PARTS, PIECE_BYTES, Wanted, collect
 from pyalluxio.wire.gen import process_pb2 as pb
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 

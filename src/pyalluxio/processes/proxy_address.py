@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.conf.addresses import own_machine
 from pyalluxio.proxy.access_keys import KEYS_FILE
-from pyalluxio.wire.tls import SECURE
+from pyalluxio.wire.auth.tls import SECURE
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

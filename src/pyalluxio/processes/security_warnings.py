@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.wire import tls
+from pyalluxio.wire.auth import tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -23,8 +23,8 @@ from pyalluxio import __version__
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_memory
 from pyalluxio.processes.worker import worker_port
-from pyalluxio.wire import own_user
-from pyalluxio.wire.options import group_mapping
+from pyalluxio.wire.server import own_user
+from pyalluxio.wire.server.options import group_mapping
 from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.logins import LinkedLogins

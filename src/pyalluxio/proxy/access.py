@@ -19,12 +19,12 @@ from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.signatures import Chain
 from pyalluxio.proxy.users import Account, Users
-from pyalluxio.wire.access import READER, SUPERUSER, WRITER, Access, Rule
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.verifier import Verifier
 from pyalluxio.wire.gen.process_pb2 import LogLevelRequest
-from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.verifier import Verifier
+from pyalluxio.wire.server.access import READER, SUPERUSER, WRITER, Access, Rule
+from pyalluxio.wire.server.handlers import Call
 
 BY_KEY: Final = "key"
 SESSION_TOKEN: Final = "x-amz-security-token"

@@ -15,10 +15,10 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from pyalluxio.proxy.credentials import CERTIFICATE_KEY
 from pyalluxio.proxy.slow_readers import PatientProtocol
-from pyalluxio.wire import open_files
-from pyalluxio.wire.http2.listening import plain_host
-from pyalluxio.wire.listener import Listener, Slot
-from pyalluxio.wire.tls import Tls, server_context
+from pyalluxio.wire.auth.tls import Tls, server_context
+from pyalluxio.wire.server import open_files
+from pyalluxio.wire.server.http2.listening import plain_host
+from pyalluxio.wire.server.listener import Listener, Slot
 
 HEAD_BYTES_MAX = 64 << 10
 CONNECTIONS_MAX = 4096  # of one process; further ones get 503

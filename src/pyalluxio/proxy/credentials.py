@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.callers import auth_context_of
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.sasl_service import identity_of_certificate
-from pyalluxio.wire.verifier import Verifier
+from pyalluxio.wire.auth.callers import auth_context_of
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.verifier import Verifier
+from pyalluxio.wire.server.sasl_service import identity_of_certificate
 
 # Under this key, the `state` of an ASGI scope has the certificate that TLS has verified.
 CERTIFICATE_KEY = "alluxio.certificate"

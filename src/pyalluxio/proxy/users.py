@@ -13,9 +13,9 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, ResourceExhausted, Unauthenticated
-from pyalluxio.wire import tls
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.users import user_of
+from pyalluxio.wire.auth import tls
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.users import user_of
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +28,7 @@ NAME_CHARACTERS_MAX = 128
 class Account:
     """For whom a client acts. Each token has its own client, so no rights and no cached data pass between two.
 
-    user   with the terms of the credential, see `wire/users.py`
+    user   with the terms of the credential, see `wire/auth/users.py`
     token  with which the client logs in; without one it has the proxy's credentials
     """
 

@@ -13,28 +13,28 @@ from starlette.routing import BaseRoute, Route
 
 from pyalluxio.conf import Configuration
 from pyalluxio.master.cluster.config_report import config_report
-from pyalluxio.web import (
+from pyalluxio.web.auth.access import Guard
+from pyalluxio.web.auth.visitor import has_namespace, user_of
+from pyalluxio.web.pages import (
     action_pages,
     activity_pages,
     files_json,
-    history,
     job_pages,
     login_pages,
     master_json,
     namespace_pages,
 )
-from pyalluxio.web.access import Guard
-from pyalluxio.web.configuration_page import VisibleConfiguration, configuration_page, official_configuration
-from pyalluxio.web.log_page import level_routes, log_page
-from pyalluxio.web.master_facts import MasterFacts
-from pyalluxio.web.master_sources import MasterSources
-from pyalluxio.web.site import Site, closed, page_number
+from pyalluxio.web.pages.configuration_page import VisibleConfiguration, configuration_page, official_configuration
+from pyalluxio.web.pages.log_page import level_routes, log_page
+from pyalluxio.web.pages.site import Site, closed, page_number
+from pyalluxio.web.sources import history
+from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.web.sources.master_sources import MasterSources
 from pyalluxio.web.views import numbers, words
 from pyalluxio.web.views.hits import hit_rate, hits
 from pyalluxio.web.views.master import master, quorum_of
 from pyalluxio.web.views.mounts import mounts
 from pyalluxio.web.views.workers import workers
-from pyalluxio.web.visitor import has_namespace, user_of
 
 NAVIGATION = (
     ("/", "Overview"),

@@ -15,8 +15,8 @@ from starlette.routing import BaseRoute, Route
 from pyalluxio.obs.exposition import Numbers, Samples, text_of
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.obs.known_metrics import known
-from pyalluxio.web.access import sees_all_metrics
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
+from pyalluxio.web.auth.access import sees_all_metrics
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 
 T = TypeVar("T")
 

@@ -11,10 +11,10 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.proxy.connections import CountedConnection, HttpServer
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
-from pyalluxio.wire import open_files
-from pyalluxio.wire.http2.listening import listening_socket
-from pyalluxio.wire.tls import Tls, server_context
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
+from pyalluxio.wire.auth.tls import Tls, server_context
+from pyalluxio.wire.server import open_files
+from pyalluxio.wire.server.http2.listening import listening_socket
 
 BACKLOG = 128
 CONNECTIONS_MAX = 1024

@@ -18,14 +18,15 @@ from pyalluxio.obs.exposition import Numbers
 from pyalluxio.obs.official_words import size, span, time_text
 from pyalluxio.ufs import limits
 from pyalluxio.ufs.objects import hedged_requests
-from pyalluxio.web import health, login_pages, metrics
-from pyalluxio.web.access import Guard
-from pyalluxio.web.configuration_page import VisibleConfiguration, configuration_page, official_configuration
-from pyalluxio.web.log_files import LogFiles
-from pyalluxio.web.log_page import level_routes, log_page, log_route
-from pyalluxio.web.own_calls import OwnCalls
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
-from pyalluxio.web.site import FILES, Site
+from pyalluxio.web import health, metrics
+from pyalluxio.web.actions.own_calls import OwnCalls
+from pyalluxio.web.auth.access import Guard
+from pyalluxio.web.pages import login_pages
+from pyalluxio.web.pages.configuration_page import VisibleConfiguration, configuration_page, official_configuration
+from pyalluxio.web.pages.log_page import level_routes, log_page, log_route
+from pyalluxio.web.pages.site import FILES, Site
+from pyalluxio.web.sources.log_files import LogFiles
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.views.numbers import of_worker
 from pyalluxio.web.views.words import percent
 from pyalluxio.web.views.worker import worker

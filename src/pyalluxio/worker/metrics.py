@@ -15,7 +15,7 @@ from itertools import zip_longest
 from pyalluxio.ids import SEQUENCE_MAX
 from pyalluxio.obs.read_counts import SIZE_FACTORS, Kind, ReadCounts
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.wire.checksums import SPAN_BYTES
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 from pyalluxio.wire.gen import cache_use_pb2 as pb
 from pyalluxio.worker.store import BlockStore
 from pyalluxio.worker.store.miss_curve import MissCurve

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from msgspec import Struct, field
 
 from pyalluxio.conf.masked import masked
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.metrics import ALWAYS_REPORTED, WorkerMetrics

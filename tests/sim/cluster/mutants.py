@@ -25,9 +25,9 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.streamed import _Replica
 from pyalluxio.errors import AlluxioError, Unavailable
 from pyalluxio.master.commit.whole_changes import WholeChanges
-from pyalluxio.master.namespace import max_ages
-from pyalluxio.master.namespace.known_names import KnownNames
-from pyalluxio.master.namespace.revalidation import Revalidation
+from pyalluxio.master.namespace.freshness import max_ages
+from pyalluxio.master.namespace.freshness.known_names import KnownNames
+from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops import conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.direct_publications import DirectPublications
 from pyalluxio.master.state.inode_tree import inode as inode_of

@@ -205,7 +205,7 @@ class SimChannel:
 
 
 class SimCall:
-    """The client's end of a call, with the part of grpcio's interface that `wire/channel.py` uses."""
+    """The client's end of a call, with the part of grpcio's interface that `wire/client/channel.py` uses."""
 
     def __init__(
         self, channel: SimChannel, path: str, request: bytes | None, timeout: float | None = None, metadata: Any = ()

@@ -22,14 +22,15 @@ from pyalluxio.master.auth.credentials import Credentials
 from pyalluxio.master.cluster.level_rise import LevelRise
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.meta_service import MasterStatus
-from pyalluxio.master.rpc.node_admission import WorkerAdmission
+from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.processes.master.master_services import Parts, handlers
 from pyalluxio.processes.worker import worker as worker_process
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.ufs import registry
-from pyalluxio.wire import channel, groups, grpc_after_fork, tls_trouble
-from pyalluxio.wire.options import authenticator
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.auth import groups
+from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble
+from pyalluxio.wire.server.options import authenticator
+from pyalluxio.wire.server.server import GRPCIO, Server
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks

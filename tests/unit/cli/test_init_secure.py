@@ -16,8 +16,8 @@ from pyalluxio.processes import security_warnings
 from pyalluxio.processes.hosts import copying
 from pyalluxio.processes.setup import authority, node_certificate, secure_files
 from pyalluxio.processes.setup.authority import Authority
-from pyalluxio.wire import tls
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth import tls
+from pyalluxio.wire.auth.tls import Tls
 from tests.configuration import conf_of
 from tests.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run

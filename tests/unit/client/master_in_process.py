@@ -14,7 +14,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.options import replace_file
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from tests.configuration import conf_of
 from tests.unit.master.master_harness import OWNER, Harness, plain, storage_of
 

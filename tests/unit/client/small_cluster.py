@@ -23,12 +23,12 @@ from pyalluxio.client.policy import Locality
 from pyalluxio.client.settings import Settings
 from pyalluxio.errors import AlluxioError, FileAlreadyExists, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire import version_service
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2, block_worker_pb2, common_pb2, meta_master_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from tests.configuration import conf_of
 
 WORKER = "alluxio.grpc.block.BlockWorker"

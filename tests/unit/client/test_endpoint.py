@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio import storage_options
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
-from pyalluxio.wire.tls import ENABLED, SECURE
+from pyalluxio.wire.auth.tls import ENABLED, SECURE
 from tests.ports import free_port
 
 TOKEN = "alxt_" + "a" * 43

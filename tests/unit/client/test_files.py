@@ -31,7 +31,7 @@ from pyalluxio.errors import (
     ResourceExhausted,
     Unavailable,
 )
-from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX
 from tests.configuration import conf_of
 from tests.unit.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
 from tests.waiting import until

@@ -13,12 +13,12 @@ from pyalluxio.client.admin.jobs import Jobs, Progress
 from pyalluxio.client.masters.leader import JOB_MASTER, META_MASTER, LeaderFinder, version_probe
 from pyalluxio.client.masters.master_client import JOBS, MasterClient
 from pyalluxio.errors import Internal, NotLeader, Unimplemented
-from pyalluxio.wire import version_service
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import job_master_pb2 as pb
 from pyalluxio.wire.gen.own_jobs_pb2 import FailedFile, JobFacts
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from tests.ports import free_port
 from tests.unit.client.small_cluster import QUICK
 

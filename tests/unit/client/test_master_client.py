@@ -13,7 +13,7 @@ from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
 from pyalluxio.errors import AlluxioError, Cancelled, NotLeader
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import method
 from tests.unit.client.small_cluster import small_cluster

@@ -12,7 +12,7 @@ from pyalluxio.client.admin import official_job_work
 from pyalluxio.client.admin.official_job_work import carry_out
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, WorkerAddress
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Unavailable
-from pyalluxio.wire.job_configs import PersistConfig, SetReplicaConfig
+from pyalluxio.wire.java.job_configs import PersistConfig, SetReplicaConfig
 
 NOW_MS = 1_000
 HOSTS = ("w1", "w2", "w3")

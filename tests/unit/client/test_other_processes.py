@@ -94,7 +94,7 @@ WITH_ANOTHER_GRPCIO = """
 import threading
 
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.wire import grpc_after_fork
+from pyalluxio.wire.client import grpc_after_fork
 
 fs = connect()
 file = fs.open("/of-parent", "wb", write_type="MUST_CACHE")

@@ -12,11 +12,11 @@ import pytest
 
 from pyalluxio.client.admin.quorum import SERVICE, QuorumAdministration, why_no_leader
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NoLeader, NotFound, NotLeader
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from tests.waiting import until
 
 JOURNALS = ("m1:19200", "m2:19200", "m3:19200")

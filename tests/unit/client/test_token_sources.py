@@ -10,8 +10,8 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.tokens import FILE, VARIABLE, token_source
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import troubleshooting_data
-from pyalluxio.wire.credentials import TOKEN_PREFIX
-from pyalluxio.wire.tls import ENABLED
+from pyalluxio.wire.auth.credentials import TOKEN_PREFIX
+from pyalluxio.wire.auth.tls import ENABLED
 from tests.certificates import Authority
 
 FIRST, SECOND = (TOKEN_PREFIX + letter * 43 for letter in "ab")

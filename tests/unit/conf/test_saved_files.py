@@ -13,7 +13,7 @@ from pyalluxio.cli import name_lists
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.hosts import host_files
 from pyalluxio.proxy.access_keys import AccessKeys, Key
-from pyalluxio.web.accounts import Accounts
+from pyalluxio.web.auth.accounts import Accounts
 from tests.configuration import conf_of
 
 WAYS: dict[str, Callable[[str], bytes]] = {

@@ -9,7 +9,7 @@ import pytest
 from pyalluxio.csi.node import TOKENS, token_of
 from pyalluxio.csi.volume_options import folder_of, mount_options
 from pyalluxio.errors import InvalidArgument, NotFound, Unauthenticated
-from pyalluxio.fuse import options
+from pyalluxio.fuse.kernel import options
 from pyalluxio.wire.gen.csi_pb2 import VolumeCapability
 
 JWT = "aGVhZA.Ym9keQ.c2ln"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.fuse import callers
+from pyalluxio.fuse.kernel import callers
 from tests.waiting import wait_until
 
 AT_FDCWD, OPENAT2 = -100, 437

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.fuse.attributes import MTIME, Attributes
-from pyalluxio.fuse.nodes import Node, Nodes
-from pyalluxio.fuse.path_gate import PathGate
+from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
+from pyalluxio.fuse.inodes.nodes import Node, Nodes
+from pyalluxio.fuse.inodes.path_gate import PathGate
 
 
 def file(file_id: int, length: int = 1, *, is_directory: bool = False, **more: Any) -> Attributes:

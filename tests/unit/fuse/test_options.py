@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.fuse import mount_table
-from pyalluxio.fuse.mount_table import Mount
-from pyalluxio.fuse.options import MountOptions, parse
+from pyalluxio.fuse.kernel import mount_table
+from pyalluxio.fuse.kernel.mount_table import Mount
+from pyalluxio.fuse.kernel.options import MountOptions, parse
 
 
 @pytest.mark.parametrize(

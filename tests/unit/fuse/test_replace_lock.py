@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from pyalluxio.fuse import replace_lock
+from pyalluxio.fuse.write import replace_lock
 from tests.unit.client.master_in_process import Files
 from tests.unit.master.master_harness import Disk
 

@@ -12,12 +12,12 @@ from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, Worke
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.fuse import kept_statuses, lookups_ahead
-from pyalluxio.fuse.attributes import Attributes
-from pyalluxio.fuse.kept_statuses import KeptStatuses
-from pyalluxio.fuse.lookups_ahead import LookupsAhead
-from pyalluxio.fuse.nodes import Node, Nodes
-from pyalluxio.fuse.options import parse
+from pyalluxio.fuse.inodes import kept_statuses, lookups_ahead
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.kept_statuses import KeptStatuses
+from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead
+from pyalluxio.fuse.inodes.nodes import Node, Nodes
+from pyalluxio.fuse.kernel.options import parse
 
 CACHED = BlockInfo(1, 1, 0, (BlockLocation(1, WorkerAddress("w", 1, 1), "MEM", "MEM"),))
 NAMES = [f"{number:05}" for number in range(5000)]

@@ -9,9 +9,10 @@ import pytest
 
 from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.fuse import continuation, shared_memory
-from pyalluxio.fuse.attributes import Attributes
-from pyalluxio.fuse.copies import Copy
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.copies import Copy
+from pyalluxio.fuse.kernel import shared_memory
+from pyalluxio.fuse.recovery import continuation
 from pyalluxio.processes import mount_launch
 
 FIELDS_OF_FORMAT_1 = {

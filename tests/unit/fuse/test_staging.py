@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pyalluxio.fuse.options import MountOptions
-from pyalluxio.fuse.staging import NoRoom, Staged, Staging
+from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.write.staging import NoRoom, Staged, Staging
 
 MB = 1 << 20
 

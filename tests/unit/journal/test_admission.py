@@ -17,8 +17,8 @@ from tests.waiting import wait_until
 from pyalluxio.journal.transport.admission import ALLOWED, Admission
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.options import TransportOptions, path
-from pyalluxio.wire.callers import KnownAddresses, address_of
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.callers import KnownAddresses, address_of
+from pyalluxio.wire.auth.tls import Tls
 
 H1, H2, H3 = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 JOURNALS = ["h1:19200", "h2:19200", "h3:19200"]

@@ -23,8 +23,8 @@ from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
 from pyalluxio.journal.transport.direct.links import DIAL_RETRIES, Links, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import AppendReply, Message, Peer, PeerId
-from pyalluxio.wire.callers import NODE_UNIT, address_of
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.callers import NODE_UNIT, address_of
+from pyalluxio.wire.auth.tls import Tls
 
 A, B = PeerId("a"), PeerId("b")
 

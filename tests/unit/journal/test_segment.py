@@ -12,7 +12,7 @@ from pyalluxio.journal.disk import record
 from pyalluxio.journal.disk.log_store import LogStore
 from pyalluxio.journal.disk.segment import HEADER, SegmentName
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, Peer
-from pyalluxio.wire.frames import read_varint
+from pyalluxio.wire.blocks.frames import read_varint
 
 
 def data_entry(index: int, term: int = 1, data: bytes | None = None) -> Entry:

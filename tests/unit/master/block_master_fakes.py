@@ -9,10 +9,10 @@ from pyalluxio.errors import AlluxioError
 from pyalluxio.master.blocks.block_master import BlockMaster, BlockMasterOptions
 from pyalluxio.master.blocks.removals import Removal
 from pyalluxio.master.rpc.block_service import BlockMasterClientService, BlockMasterWorkerService
+from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import BlockStoreLocationProto, LocalityTier, TieredIdentity, WorkerNetAddress
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import ANONYMOUS
+from pyalluxio.wire.server.handlers import Call
 
 CALL = Call(ANONYMOUS)
 

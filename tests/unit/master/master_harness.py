@@ -21,9 +21,9 @@ from pyalluxio.journal.node import CommittedEntry, EntryKind, LogPosition, Role,
 from pyalluxio.journal.options import JournalOptions
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.block_service import BlockMasterWorkerService
-from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
-from pyalluxio.master.rpc.file_worker_service import FileSystemMasterWorkerService
-from pyalluxio.master.rpc.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
+from pyalluxio.master.rpc.files.file_worker_service import FileSystemMasterWorkerService
+from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.state import features
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.features import HIGHEST
@@ -33,11 +33,11 @@ from pyalluxio.raft.messages import PeerId
 from pyalluxio.ufs import registry
 from pyalluxio.ufs.interface import Ufs
 from pyalluxio.ufs.reserved_paths import persist_path
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import block_master_pb2 as block_messages
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.configuration import conf_of
 from tests.dict_store import DictStore
 from tests.memory_ufs import MemoryUfs

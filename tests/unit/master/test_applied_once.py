@@ -19,8 +19,8 @@ from pyalluxio.ids import ROOT_MOUNT_ID
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import AddSyncPointEntry, OperationId
 from pyalluxio.journal.node import EntryKind
-from pyalluxio.master.rpc.call_ids import call_id
-from pyalluxio.master.rpc.file_service import SERVICE
+from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.rpc.files.file_service import SERVICE
 from pyalluxio.master.rpc.leader_calls import CHANGING
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages

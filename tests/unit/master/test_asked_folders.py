@@ -8,9 +8,9 @@ from collections import Counter
 
 import pytest
 
-from pyalluxio.master.namespace.asked_folders import AskedFolders
-from pyalluxio.master.namespace.max_ages import MAX_AGE
-from pyalluxio.master.namespace.sync_times import END
+from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders
+from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
+from pyalluxio.master.namespace.freshness.sync_times import END
 from tests.unit.master.master_harness import Harness
 from tests.unit.master.memory_bucket import MemoryBucket
 from tests.unit.master.test_max_age import methods

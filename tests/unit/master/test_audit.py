@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AccessDenied, AlluxioError, Unavailable
-from pyalluxio.master.rpc.audit_log import FILE_NAME, AuditLog
+from pyalluxio.master.rpc.security.audit_log import FILE_NAME, AuditLog
 from pyalluxio.processes.master.file_handlers import file_handlers
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import PMode
-from pyalluxio.wire.handlers import Call, Handler
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call, Handler
 from tests.unit.master.master_harness import OWNER, Disk, Harness
 from tests.waiting import wait_until
 

@@ -13,9 +13,9 @@ from pyalluxio.errors import BlockDoesNotExist, UfsError, Unavailable
 from pyalluxio.master.persist.block_copier import BlockCopier
 from pyalluxio.master.persist.persistence import OwnTask
 from pyalluxio.ufs.interface import CreateOptions, UfsWriter
-from pyalluxio.wire.channel import ChannelOptions
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.client.channel import ChannelOptions
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from tests.unit.client.small_cluster import WORKER, SmallWorker
 from tests.unit.master.master_harness import MemoryStorage
 

@@ -19,11 +19,11 @@ from pyalluxio.obs.exposition import Numbers, text_of
 from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.web.views.hits import hits
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest
 from pyalluxio.wire.gen.common_pb2 import COUNTER, Metric
 from pyalluxio.wire.gen.metric_master_pb2 import ClientMetrics
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.configuration import conf_of
 from tests.unit.master.master_harness import OWNER, Disk, Harness

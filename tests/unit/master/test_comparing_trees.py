@@ -23,8 +23,8 @@ from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.interface import TreePage
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.fscommon_pb2 import ONE
-from pyalluxio.wire.handlers import Call, Identity
 from pyalluxio.wire.methods import Method
+from pyalluxio.wire.server.handlers import Call, Identity
 from tests.memory_ufs import MemoryUfs
 from tests.unit.master.master_harness import OWNER, Disk, Harness, MemoryStorage
 from tests.waiting import until, until_answered
@@ -171,7 +171,7 @@ async def test_syncs_that_run_on_the_master(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`loadMetadata -v2`: an ended one is remembered, a failed one is an error, a cancelled one stops."""
-    monkeypatch.setattr("pyalluxio.master.jobs.sync_run.RETRIES", RetryPolicy.counted(2, 0, 0))
+    monkeypatch.setattr("pyalluxio.master.jobs.on_master.sync_run.RETRIES", RetryPolicy.counted(2, 0, 0))
     disk = Disk()
     async with disk.master() as cluster:
         master = NearMaster(cluster)

@@ -10,14 +10,15 @@ import pytest
 
 from pyalluxio.errors import InvalidPath, NotLeader
 from pyalluxio.journal.entries import JobState
-from pyalluxio.master.jobs import copy_run, walk
 from pyalluxio.master.jobs import jobs as jobs_module
-from pyalluxio.master.jobs.copy_calls import CopyCalls
-from pyalluxio.master.jobs.copy_run import CopyRun
-from pyalluxio.master.jobs.file_job import File, FileJob
+from pyalluxio.master.jobs import walk
+from pyalluxio.master.jobs.copy import copy_run
+from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
+from pyalluxio.master.jobs.copy.copy_run import CopyRun
+from pyalluxio.master.jobs.copy.file_job import File, FileJob
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.jobs import Jobs
-from pyalluxio.master.jobs.task_queue import Refusal
+from pyalluxio.master.jobs.scheduling.task_queue import Refusal
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.ufs import registry
 from tests.unit.master.master_harness import OWNER, Disk, Harness, eventually

@@ -11,10 +11,10 @@ import pytest
 from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileAlreadyExists, FileDoesNotExist
 from pyalluxio.master.blocks.unknown_blocks import PATIENCE_MS
 from pyalluxio.master.namespace import reserved_files
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest, CommitBlockPRequest
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import ASYNC_THROUGH, MUST_CACHE, OWNER, Disk, Harness, settle
 from tests.waiting import until
 

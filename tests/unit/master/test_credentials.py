@@ -22,8 +22,8 @@ from pyalluxio.master.ops.credentials import DEFAULT_LIFETIME_MS, TokenRequest, 
 from pyalluxio.master.state.backup import entries_of
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES, TOKENS
-from pyalluxio.wire.credentials import hash_of, id_of
-from pyalluxio.wire.sasl import CERTIFICATE, JWT, Identity
+from pyalluxio.wire.auth.credentials import hash_of, id_of
+from pyalluxio.wire.auth.sasl import CERTIFICATE, JWT, Identity
 from tests.unit.master.namespace import START_MS, Namespace
 
 HOUR_MS = 3_600_000

@@ -16,7 +16,7 @@ from pyalluxio.errors import AccessDenied, InvalidPath
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs.local import cross_device, local_deletes
-from pyalluxio.web.visitor import VISITOR, Listed
+from pyalluxio.web.auth.visitor import VISITOR, Listed
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.client.master_in_process import Files
 from tests.unit.master.master_harness import Disk

@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from pyalluxio.master.jobs.file_job import LEFTOVERS_KEY, File, FileJob, PieceKind
-from pyalluxio.master.jobs.scheduler import Limits, Scheduler
-from pyalluxio.master.jobs.task_queue import RETRIES, Refusal
+from pyalluxio.master.jobs.copy.file_job import LEFTOVERS_KEY, File, FileJob, PieceKind
+from pyalluxio.master.jobs.scheduling.scheduler import Limits, Scheduler
+from pyalluxio.master.jobs.scheduling.task_queue import RETRIES, Refusal
 
 GONE = Refusal("the source has changed", 9)
 BUSY = Refusal("the storage is busy", 14, is_retryable=True)

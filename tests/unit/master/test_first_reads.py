@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidPath, StorageUnavailable
-from pyalluxio.master.namespace.first_reads import Lengths
-from pyalluxio.master.namespace.max_ages import MAX_AGE
+from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
+from pyalluxio.master.namespace.sync.first_reads import Lengths
 from pyalluxio.ufs.objects.object_store import key_of
 from pyalluxio.ufs.objects.objects import Permissions, Stored
+from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.first_read_pb2 import LookUpResponse
-from pyalluxio.wire.small_blocks import LOOKED_UP_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 from tests.unit.master.master_harness import OWNER, Harness
 from tests.unit.master.memory_bucket import MemoryBucket
 from tests.waiting import until

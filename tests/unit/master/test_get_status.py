@@ -18,7 +18,7 @@ from pyalluxio.journal.entries import (
 )
 from pyalluxio.master.ops import checks, get_status
 from pyalluxio.master.ops.context import BlockLocation, OpSettings, ReadContext
-from pyalluxio.master.rpc.file_messages import file_info_message
+from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.state.acl import ALL, EXECUTE, READ, WRITE
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress

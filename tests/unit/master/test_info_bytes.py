@@ -15,8 +15,8 @@ from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.ops.rename import RenameRequest
-from pyalluxio.master.rpc.file_messages import file_info_message
-from pyalluxio.master.rpc.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.mount_table import MountInfo

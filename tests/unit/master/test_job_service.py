@@ -11,12 +11,12 @@ from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.cluster.masters import MasterRow
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
-from pyalluxio.master.rpc.job_service import JobMasterClientService
+from pyalluxio.master.rpc.jobs.job_service import JobMasterClientService
 from pyalluxio.master.rpc.meta_service import MasterStatus
-from pyalluxio.wire import job_configs
 from pyalluxio.wire.gen import job_master_pb2 as pb
 from pyalluxio.wire.gen.own_jobs_pb2 import OwnJob
-from pyalluxio.wire.job_configs import LoadCliConfig, MigrateCliConfig, NoopPlanConfig, PersistConfig
+from pyalluxio.wire.java import job_configs
+from pyalluxio.wire.java.job_configs import LoadCliConfig, MigrateCliConfig, NoopPlanConfig, PersistConfig
 from tests.unit.master.block_master_fakes import CALL
 from tests.unit.master.master_harness import Disk, Harness
 from tests.unit.master.test_loads import Workers, stop, stored_files, submit, workers

@@ -11,10 +11,11 @@ import pytest
 from pyalluxio.errors import FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.journal.entries import LOST, FeatureLevelEntry, JobEntry, JobProgressEntry, JobState, UpdateInodeEntry
 from pyalluxio.master.jobs import jobs as jobs_module
-from pyalluxio.master.jobs import persist_run, sync_run, walk
+from pyalluxio.master.jobs import walk
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.job_numbers import id_of, next_number, number_of
-from pyalluxio.master.jobs.task_queue import Failure, Refusal
+from pyalluxio.master.jobs.on_master import persist_run, sync_run
+from pyalluxio.master.jobs.scheduling.task_queue import Failure, Refusal
 from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
 from pyalluxio.retry import RetryPolicy

@@ -24,10 +24,10 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.journal.status import JournalStatus, PeerStatus
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.raft.messages import Configuration, Peer, PeerId, Role
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.waiting import until
 
 CALL = Call(Identity("ann", "ann"))

@@ -13,9 +13,9 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, Unavaila
 from pyalluxio.ids import Index
 from pyalluxio.master.commit import confirmation
 from pyalluxio.processes.master.file_handlers import file_handlers
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness, settle
 from tests.waiting import until
 

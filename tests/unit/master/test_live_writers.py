@@ -10,9 +10,9 @@ from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileDoesNotExist
 from pyalluxio.master.ops.live_writers import SILENT_MS, TAKEOVER_MS, WITHOUT_RENEWAL_MS
 from pyalluxio.master.persist import given_up_files
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import OWNER, Disk, Harness, eventually
 from tests.unit.master.test_overwrite import overwrite, take_place
 from tests.waiting import until_answered

@@ -7,7 +7,7 @@ import pytest
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor
-from pyalluxio.master.jobs.load_job import FilePart
+from pyalluxio.master.jobs.file_parts import FilePart
 from pyalluxio.master.jobs.walk import LAST_NAME
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.state.inode_tree import descendants

@@ -9,10 +9,11 @@ from collections import Counter
 import pytest
 
 from pyalluxio.fairness.token_bucket import TokenBucket
-from pyalluxio.master.jobs import task_queue
-from pyalluxio.master.jobs.load_job import Block, FilePart, LoadJob
-from pyalluxio.master.jobs.scheduler import PAUSE_MS, Limits, Scheduler
-from pyalluxio.master.jobs.task_queue import Refusal
+from pyalluxio.master.jobs.file_parts import Block, FilePart
+from pyalluxio.master.jobs.load.load_job import LoadJob
+from pyalluxio.master.jobs.scheduling import task_queue
+from pyalluxio.master.jobs.scheduling.scheduler import PAUSE_MS, Limits, Scheduler
+from pyalluxio.master.jobs.scheduling.task_queue import Refusal
 
 LIMITS = Limits(batch_blocks=2, batches_per_worker=1)
 REFUSED = Refusal("it is gone", 5)

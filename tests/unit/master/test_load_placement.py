@@ -6,8 +6,8 @@ from collections import Counter
 
 from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.client.ownership import ranked
-from pyalluxio.master.jobs.load_job import LoadJob
-from pyalluxio.master.jobs.task_queue import Candidate
+from pyalluxio.master.jobs.load.load_job import LoadJob
+from pyalluxio.master.jobs.scheduling.task_queue import Candidate
 from tests.unit.master.test_load_job import job_with
 
 

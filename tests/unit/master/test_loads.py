@@ -13,16 +13,17 @@ from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, NotFou
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import JobEntry, JobState, LoadJobEntry
 from pyalluxio.journal.node import EntryKind
-from pyalluxio.master.jobs import task_queue
+from pyalluxio.master.jobs.file_parts import Block
 from pyalluxio.master.jobs.job_numbers import number_of
-from pyalluxio.master.jobs.load_calls import LoadCalls
-from pyalluxio.master.jobs.load_job import Block, LoadJob
-from pyalluxio.master.jobs.load_scrub import Verified
-from pyalluxio.master.jobs.task_queue import Refusal
+from pyalluxio.master.jobs.load.load_calls import LoadCalls
+from pyalluxio.master.jobs.load.load_job import LoadJob
+from pyalluxio.master.jobs.load.load_scrub import Verified
+from pyalluxio.master.jobs.scheduling import task_queue
+from pyalluxio.master.jobs.scheduling.task_queue import Refusal
 from pyalluxio.master.state.tx import JOBS
-from pyalluxio.wire import load_request
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.load_request import LoadRequest
+from pyalluxio.wire.java import load_request
+from pyalluxio.wire.java.load_request import LoadRequest
 from tests.unit.master.master_harness import OWNER, Disk, Harness, settle
 from tests.waiting import until, until_answered
 

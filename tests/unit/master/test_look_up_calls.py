@@ -14,7 +14,7 @@ import pytest
 from pyalluxio.hedging import policy
 from pyalluxio.master.blocks import look_up_calls
 from pyalluxio.master.blocks.look_up_calls import LookUpCalls
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
 from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest, LookUpResponse
 from tests.unit.worker.harness import running_worker

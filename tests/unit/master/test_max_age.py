@@ -11,8 +11,8 @@ import pytest
 
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath, StorageUnavailable
 from pyalluxio.master.master import StorePathConfiguration
-from pyalluxio.master.namespace import revalidation, tree_sync
-from pyalluxio.master.namespace.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
+from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
+from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
 from tests.scale import rounds

@@ -13,8 +13,8 @@ from pyalluxio.master.ops import mount
 from pyalluxio.master.ops.mount import MountRequest
 from pyalluxio.master.state import backup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.tls import SECURE
 from tests.unit.master.master_harness import Disk, Harness, new_storage
 
 REQUIRED = "alluxio.master.mount.superuser.required"

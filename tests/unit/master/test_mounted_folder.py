@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import UfsError
-from pyalluxio.master.namespace.mounted_folder import FolderRecord, MountedFolder
+from pyalluxio.master.namespace.storage.mounted_folder import FolderRecord, MountedFolder
 from pyalluxio.ufs.local import known_folder
 from pyalluxio.ufs.local.host_mounts import HostMount, is_mount_point, mount_of
 from pyalluxio.ufs.local.known_folder import KnownFolder

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.jobs.file_feed import SLICE_S, total
-from pyalluxio.master.jobs.name_pattern import STATES_KEPT_MAX, NamePattern
+from pyalluxio.master.jobs.load.name_pattern import STATES_KEPT_MAX, NamePattern
 from pyalluxio.master.jobs.walk import Step
 
 atoms = st.sampled_from(["a", "b", ".", "[ab]", "[^a]", r"\d", r"\.", "1", r"\w"])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import UfsError
-from pyalluxio.master.namespace.mounted_folder import FolderRecord, MountedFolder
+from pyalluxio.master.namespace.storage.mounted_folder import FolderRecord, MountedFolder
 from pyalluxio.ufs.local import nested_mounts
 from pyalluxio.ufs.local.known_folder import KnownFolder
 from pyalluxio.ufs.local.nested_mounts import KNOWN_MAX, USED_MAX, KnownMount, NestedMounts, mounts_of, text_of

@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.master.rpc.node_admission import ALLOWED, WorkerAdmission, only
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.master.rpc.security.node_admission import ALLOWED, WorkerAdmission, only
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
-from pyalluxio.wire.handlers import Call, handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.server import Server
 
 SERVICE = "alluxio.grpc.block.BlockMasterWorkerService"
 

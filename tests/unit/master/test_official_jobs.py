@@ -8,10 +8,10 @@ import pytest
 
 from pyalluxio.errors import InvalidArgument, NotFound, ResourceExhausted, Unavailable
 from pyalluxio.master.jobs.official_jobs import AT_ONCE, OfficialJobs
-from pyalluxio.master.rpc.official_job_service import OfficialJobService
-from pyalluxio.wire import job_configs
+from pyalluxio.master.rpc.jobs.official_job_service import OfficialJobService
 from pyalluxio.wire.gen import job_master_pb2 as pb
-from pyalluxio.wire.job_configs import JobConfig, PersistConfig, SetReplicaConfig
+from pyalluxio.wire.java import job_configs
+from pyalluxio.wire.java.job_configs import JobConfig, PersistConfig, SetReplicaConfig
 from tests.unit.master.block_master_fakes import CALL
 from tests.waiting import until
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, StorageUnavailable, UfsAccessDenied, UfsError, from_status
-from pyalluxio.master.namespace.storage_health import StorageFailed
+from pyalluxio.master.namespace.storage.storage_health import StorageFailed
 from pyalluxio.retry import is_retryable
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.status import describe

@@ -7,10 +7,10 @@ import pytest
 from pyalluxio.master.periodic import PeriodicChecks, PeriodicSettings
 from pyalluxio.master.persist import overflowed_blocks, persistence
 from pyalluxio.ufs.reserved_paths import overflow_folder, overflow_path
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import block_master_pb2 as block_messages
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import ASYNC_THROUGH, OWNER, Disk, Harness
 from tests.unit.master.test_shell_persistence import persisted
 from tests.waiting import until

@@ -8,9 +8,9 @@ import pytest
 
 from pyalluxio.errors import FileAlreadyCompleted, FileAlreadyExists, FileDoesNotExist
 from pyalluxio.path import is_temporary, without_mark
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import CACHE_THROUGH, DAY_MS, MUST_CACHE, OWNER, Disk, Harness
 from tests.unit.master.master_harness import plain as plain_path
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyalluxio.master.namespace.path_times import AbsentPaths
+from pyalluxio.master.namespace.freshness.path_times import AbsentPaths
 
 
 def test_absent_covers_what_lies_below_on_the_same_mount() -> None:

@@ -10,10 +10,10 @@ import pytest
 
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.persist import leases
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness, plain, settle
 
 ASK, BEGIN, END = publication_pb2.ASK, publication_pb2.BEGIN, publication_pb2.END

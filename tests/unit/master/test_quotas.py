@@ -28,10 +28,10 @@ from pyalluxio.master.state.backup import entries_of
 from pyalluxio.master.state.quotas import Holder, Kind, Quota, Quotas, stored_in
 from pyalluxio.obs.exposition import Numbers, text_of
 from pyalluxio.web import metrics
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import quota_pb2 as pb
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.tls import SECURE
+from pyalluxio.wire.server.handlers import Call
 from tests.configuration import conf_of
 from tests.unit.master.master_harness import CACHE_THROUGH, OWNER, DictStore, Disk, Harness, plain
 from tests.unit.web.cluster_facts import facts, pages, visit

@@ -7,10 +7,10 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 from pyalluxio.master.blocks.workers import Heartbeat
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.store import CommittedBlock
 from tests.unit.master.block_master_fakes import first_message, stream_of
 from tests.unit.master.master_harness import OWNER, Disk, Harness

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from pyalluxio.master.rpc.reply_cache import ReplyCache, cached
+from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call, Handler, handlers_of
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call, Handler, handlers_of
 
 
 class World:

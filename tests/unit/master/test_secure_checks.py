@@ -16,17 +16,17 @@ from pyalluxio.master.jobs import jobs as jobs_module
 from pyalluxio.master.jobs.job import JobKind, JobRequest
 from pyalluxio.master.ops import credentials, intents, write_through
 from pyalluxio.master.ops.delete import DeleteRequest
-from pyalluxio.master.rpc import audited_refusals
-from pyalluxio.master.rpc.audit_log import FILE_NAME
+from pyalluxio.master.rpc.security import audited_refusals
+from pyalluxio.master.rpc.security.audit_log import FILE_NAME
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.features import Feature
 from pyalluxio.processes.master.file_handlers import audit_of_refusals, file_handlers
+from pyalluxio.wire.auth.sasl import CERTIFICATE, TOKEN, Identity
+from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.auth.users import Terms, from_text, terms_of, text_of, with_terms
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import TtlAction
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import CERTIFICATE, TOKEN, Identity
-from pyalluxio.wire.tls import SECURE
-from pyalluxio.wire.users import Terms, from_text, terms_of, text_of, with_terms
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import OWNER, THROUGH, Disk, Harness, eventually, new_storage
 from tests.unit.master.test_loads import Workers, stored_files, workers
 

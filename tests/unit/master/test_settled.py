@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from pyalluxio.master.jobs.settled import PAGES_MAX, Settled
+from pyalluxio.master.jobs.scheduling.settled import PAGES_MAX, Settled
 
 
 @pytest.mark.parametrize("seed", range(30))

@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.ops import sync_tree
-from pyalluxio.master.rpc.read_calls import ListingMessage
+from pyalluxio.master.rpc.files.read_calls import ListingMessage
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import Disk, Harness
 

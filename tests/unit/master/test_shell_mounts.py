@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from pyalluxio.errors import AccessDenied, InvalidPath, StorageUnavailable, Unknown
-from pyalluxio.master.rpc import mount_calls
+from pyalluxio.master.rpc.files import mount_calls
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.unit.master.master_harness import CACHE_THROUGH, Disk, Harness, new_storage, settle
 from tests.waiting import until

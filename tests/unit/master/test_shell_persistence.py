@@ -12,12 +12,12 @@ import pytest
 from pyalluxio.errors import AlluxioError, FailedPrecondition, UfsError, UfsRefused
 from pyalluxio.master.persist import persistence
 from pyalluxio.master.persist.persistence import OwnTask
-from pyalluxio.master.rpc import mount_calls
+from pyalluxio.master.rpc.files import mount_calls
 from pyalluxio.processes.master.master_gauges import master_gauges
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import Disk, Harness, MemoryStorage, eventually, plain, settle
 from tests.waiting import until
 

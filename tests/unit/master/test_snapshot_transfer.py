@@ -25,11 +25,11 @@ from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.tx import BLOCKS, TEXTS
 from pyalluxio.raft.messages import Entry, EntryKind
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
-from pyalluxio.wire.handlers import Call, handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.server import Server
 
 INFO = method(SERVICE, "RequestLatestSnapshotInfo")
 DATA = method(SERVICE, "RequestLatestSnapshotData")

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from pyalluxio.master.namespace.path_times import Descendants
-from pyalluxio.master.namespace.sync_times import END, NEVER_S, Span, SyncTimes
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
 
 NONE, ONE, ALL = Descendants.NONE, Descendants.ONE, Descendants.ALL
 

@@ -15,9 +15,9 @@ from pyalluxio.journal import codec
 from pyalluxio.journal.entries import NOT_PERSISTED, AddMountPointEntry, UpdateInodeEntry
 from pyalluxio.journal.node import EntryKind
 from pyalluxio.master.commit.touched_paths import PATHS_MAX, TouchedPaths
-from pyalluxio.master.namespace.path_times import Descendants
-from pyalluxio.master.namespace.storage_findings import StorageFailed
-from pyalluxio.master.namespace.tree_sync import Listing, TreeSync
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
+from pyalluxio.master.namespace.sync.tree_sync import Listing, TreeSync
 from pyalluxio.master.ops import sync_tree
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.sync_tree import Area, Differences, Part

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from pyalluxio.errors import FileAlreadyExists
-from pyalluxio.master.namespace import unlisted_files
+from pyalluxio.master.namespace.calls import unlisted_files
 from tests.unit.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, MUST_CACHE, Disk, Harness
 
 STORED = "/data/d/f"

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.errors import AccessDenied, FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import AddSyncPointEntry
-from pyalluxio.master.namespace import ufs_sync, watched_paths
+from pyalluxio.master.namespace.sync import ufs_sync, watched_paths
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.scale import sample
 from tests.unit.master.master_harness import MUST_CACHE, Disk, Harness

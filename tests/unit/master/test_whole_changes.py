@@ -13,7 +13,7 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, NotLeader, UfsError,
 from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master import master
 from pyalluxio.master.commit import whole_changes
-from pyalluxio.master.namespace.mounted_folder import NotMounted
+from pyalluxio.master.namespace.storage.mounted_folder import NotMounted
 from pyalluxio.master.state.intents import PREFIX
 from pyalluxio.master.state.tx import INODES, INTENTS, StoreFailed
 from pyalluxio.wire.gen import file_system_master_pb2 as messages

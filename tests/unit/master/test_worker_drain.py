@@ -9,9 +9,9 @@ import pytest
 from pyalluxio.errors import AccessDenied, Unavailable
 from pyalluxio.master.blocks.worker_drain import WorkerDrain
 from pyalluxio.master.rpc.block_service import BlockMasterClientService
+from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 from pyalluxio.wire.gen import block_master_pb2 as pb
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import ANONYMOUS, Identity
+from pyalluxio.wire.server.handlers import Call
 from tests.unit.master.master_harness import ASYNC_THROUGH, OWNER, Disk, Harness
 
 CALL = Call(Identity(OWNER, OWNER))

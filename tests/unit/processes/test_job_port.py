@@ -11,7 +11,7 @@ from pyalluxio.processes.installation import JOB_PORT, job_port_of
 from pyalluxio.processes.local.starting import Port
 from pyalluxio.processes.master import job_port
 from pyalluxio.processes.master.job_port import JobPort
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.server import Server
 from tests.configuration import conf_of
 from tests.ports import free_port
 from tests.waiting import until

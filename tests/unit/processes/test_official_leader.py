@@ -11,14 +11,14 @@ from pyalluxio.errors import Unavailable
 from pyalluxio.journal.entries import JobState
 from pyalluxio.processes.master.master_services import official_handlers
 from pyalluxio.processes.master.official_leader import OfficialLeader
-from pyalluxio.wire import version_service
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import version_pb2 as pb
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.job_configs import NoopPlanConfig
+from pyalluxio.wire.java.job_configs import NoopPlanConfig
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.version_service import ServiceVersionService
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import Server
+from pyalluxio.wire.server.version_service import ServiceVersionService
 from tests.configuration import conf_of
 from tests.waiting import until
 

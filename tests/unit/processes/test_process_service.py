@@ -6,7 +6,7 @@ import pytest
 
 from pyalluxio.errors import AccessDenied
 from pyalluxio.processes.worker.superusers import superusers_of_worker
-from pyalluxio.wire.groups import GroupMapping
+from pyalluxio.wire.auth.groups import GroupMapping
 from tests.configuration import conf_of
 
 

@@ -17,7 +17,7 @@ from pyalluxio.processes.worker import serving_pool
 from pyalluxio.processes.worker.serving_pool import PROCESSES, ServingPool, process_count
 from pyalluxio.processes.worker.worker_port import Port, Settings, claimed
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.lending import Lender
 from tests.configuration import conf_of

@@ -18,7 +18,7 @@ import uvloop
 from pyalluxio.proxy import connections, exchange, file_content
 from pyalluxio.proxy.exchange import ClientGone, Exchange
 from pyalluxio.proxy.file_content import PIECE_BYTES
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.tls import Tls
 from tests.certificates import Authority
 from tests.scale import IS_FULL
 from tests.waiting import pace, until, wait_until

@@ -24,16 +24,15 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.raft.messages import NO_PEER, Peer, PeerId, Role
 from pyalluxio.raft.messages import Configuration as Members
 from pyalluxio.web import master_app
-from pyalluxio.web.contents import Contents
-from pyalluxio.web.job_actions import without_audit
-from pyalluxio.web.log_files import LogFiles
-from pyalluxio.web.master_facts import MasterFacts
-from pyalluxio.web.master_sources import MasterSources
-from pyalluxio.web.other_masters import PeerReports
-from pyalluxio.web.own_calls import OwnCalls
-from pyalluxio.web.views.persisting import Persists
-from pyalluxio.web.visitor import VISITOR
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.web.actions.job_actions import without_audit
+from pyalluxio.web.actions.own_calls import OwnCalls
+from pyalluxio.web.auth.visitor import VISITOR
+from pyalluxio.web.sources.contents import Contents
+from pyalluxio.web.sources.log_files import LogFiles
+from pyalluxio.web.sources.master_facts import MasterFacts, Persists
+from pyalluxio.web.sources.master_sources import MasterSources
+from pyalluxio.web.sources.other_masters import PeerReports
+from pyalluxio.wire.server.call_times import CallTimes
 from tests.configuration import conf_of
 from tests.dict_store import DictStore
 

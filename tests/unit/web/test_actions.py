@@ -15,16 +15,17 @@ import pytest
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
 from pyalluxio.master.metastore.snapshots import Snapshots
-from pyalluxio.master.rpc.audit_log import FILE_NAME
 from pyalluxio.master.rpc.block_service import BlockMasterClientService
 from pyalluxio.master.rpc.journal_admin_service import SERVICE as JOURNAL
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
+from pyalluxio.master.rpc.security.audit_log import FILE_NAME
 from pyalluxio.processes import process_service
 from pyalluxio.processes.master.file_handlers import file_handlers, with_administration_audited
 from pyalluxio.processes.master.master_pages import MasterPages
 from pyalluxio.processes.process_service import ProcessService
-from pyalluxio.web import action_pages, path_actions
-from pyalluxio.wire.handlers import handlers_of
+from pyalluxio.web.actions import path_actions
+from pyalluxio.web.pages import action_pages
+from pyalluxio.wire.server.handlers import handlers_of
 from tests.unit.master.master_harness import Disk, Harness
 from tests.unit.master.test_journal_admin_service import FakeQuorum
 from tests.unit.web.cluster_facts import JOURNALS, Answer, journal

@@ -16,10 +16,10 @@ from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
 from pyalluxio.master.persist.persistence import Attempt, PersistHistory
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay, SlowCall
+from pyalluxio.web.auth.visitor import VISITOR
+from pyalluxio.web.sources.master_facts import Persists
 from pyalluxio.web.views import cached
 from pyalluxio.web.views.calls import calls
-from pyalluxio.web.views.persisting import Persists
-from pyalluxio.web.visitor import VISITOR
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
 from tests.unit.master.namespace import Namespace
 from tests.unit.web.cluster_facts import Answer, facts, pages, visit

@@ -9,10 +9,10 @@ import pytest
 
 from pyalluxio.client.admin.quorum import QuorumView
 from pyalluxio.errors import Unavailable
-from pyalluxio.web import other_masters
-from pyalluxio.web.other_masters import Follower, OtherMasters, PeerReports, reports_from
-from pyalluxio.web.storage_spaces import REFRESH_S, StorageSpaces
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.web.sources import other_masters
+from pyalluxio.web.sources.other_masters import Follower, OtherMasters, PeerReports, reports_from
+from pyalluxio.web.sources.storage_spaces import REFRESH_S, StorageSpaces
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from tests.waiting import until

@@ -7,7 +7,7 @@ from typing import Any
 from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.raft.messages import PeerId
-from pyalluxio.web.history import STEPS_MAX, History, Reading
+from pyalluxio.web.sources.history import STEPS_MAX, History, Reading
 from pyalluxio.web.views.activity import charts
 from pyalluxio.web.views.master import master
 from tests.unit.web.cluster_facts import NOW_MS, facts, pages, visit

@@ -15,7 +15,7 @@ from pyalluxio.errors import NotFound
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.jobs import SAVE_WAIT_S
-from pyalluxio.web import job_pages
+from pyalluxio.web.pages import job_pages
 from pyalluxio.web.views import jobs as views
 from tests.unit.web.cluster_facts import GB, NOW_MS, Answer, facts, pages, visit
 from tests.unit.web.test_activity_pages import Site

@@ -10,8 +10,8 @@ from urllib.parse import quote
 import pytest
 
 from pyalluxio.obs import log
-from pyalluxio.web import log_files
-from pyalluxio.web.log_files import LogFiles, LogRecord
+from pyalluxio.web.sources import log_files
+from pyalluxio.web.sources.log_files import LogFiles, LogRecord
 from tests.unit.web.cluster_facts import Answer, facts, pages, visit
 
 LINE = "2026-12-17 21:00:0{},000 {:5} pyalluxio.x - {}"

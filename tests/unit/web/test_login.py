@@ -12,11 +12,11 @@ import bcrypt
 import pytest
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.web import attempts, forms, sessions
-from pyalluxio.web.accounts import Accounts, Person
-from pyalluxio.web.attempts import OF_ALL_MAX, OF_ONE_ADDRESS_MAX, PERIOD_S, Attempts
-from pyalluxio.web.login import own_address
-from pyalluxio.web.sessions import Sessions
+from pyalluxio.web.auth import attempts, forms, sessions
+from pyalluxio.web.auth.accounts import Accounts, Person
+from pyalluxio.web.auth.attempts import OF_ALL_MAX, OF_ONE_ADDRESS_MAX, PERIOD_S, Attempts
+from pyalluxio.web.auth.login import own_address
+from pyalluxio.web.auth.sessions import Sessions
 from tests.unit.web.cluster_facts import facts, pages, visit
 from tests.unit.web.person import FORM, OWN_ORIGIN
 from tests.unit.web.person import Person as Browser

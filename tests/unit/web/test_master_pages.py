@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.master.state.mount_table import MountInfo
-from pyalluxio.web.master_facts import MasterFacts
-from pyalluxio.web.other_masters import Follower, PeerReports
+from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.web.sources.other_masters import Follower, PeerReports
 from pyalluxio.web.views.master import master
 from tests.configuration import conf_of
 from tests.unit.web.cluster_facts import JOURNALS, facts, journal, pages, visit, workers

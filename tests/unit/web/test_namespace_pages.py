@@ -20,9 +20,9 @@ from pyalluxio.journal.entries import LOST, PERSISTED, UpdateInodeDirectoryEntry
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
 from pyalluxio.master.state.tx import EDGES, INODES, Store
-from pyalluxio.web import contents
-from pyalluxio.web.contents import Contents
-from pyalluxio.web.visitor import VISITOR
+from pyalluxio.web.auth.visitor import VISITOR
+from pyalluxio.web.sources import contents
+from pyalluxio.web.sources.contents import Contents
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
 from tests.unit.master.namespace import BLOCK, Namespace
 from tests.unit.web.cluster_facts import Answer, facts, pages, visit

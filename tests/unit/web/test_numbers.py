@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pyalluxio.errors import Status
 from pyalluxio.master.metastore.journal_disk import JournalDisk
-from pyalluxio.web.master_facts import MasterFacts
+from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views.numbers import NumbersView, of_master, of_worker
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 from tests.unit.web.cluster_facts import GB, NOW_MS, facts, pages, visit
 from tests.unit.web.test_worker_pages import pages as worker_pages
 from tests.unit.web.test_worker_pages import state

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvariantViolated
-from pyalluxio.web import own_calls
-from pyalluxio.web.own_calls import OwnCalls
+from pyalluxio.web.actions import own_calls
+from pyalluxio.web.actions.own_calls import OwnCalls
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from pyalluxio.wire.handlers import Call, handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call, handlers_of
 from tests.wire.conftest import FILE_SERVICE
 
 

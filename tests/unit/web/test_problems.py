@@ -15,8 +15,8 @@ from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker
 from pyalluxio.master.metastore.journal_disk import JournalDisk, Space
 from pyalluxio.path import beside
-from pyalluxio.web.master_facts import MasterFacts
-from pyalluxio.web.other_masters import reports_from
+from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.web.sources.other_masters import reports_from
 from pyalluxio.web.views.master import master
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2

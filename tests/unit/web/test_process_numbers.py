@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.web import process_numbers
-from pyalluxio.web.process_numbers import ProcessNumbers
+from pyalluxio.web.sources import process_numbers
+from pyalluxio.web.sources.process_numbers import ProcessNumbers
 
 MB = 1 << 20
 STATUS = """Name:\tpython

@@ -15,9 +15,9 @@ import pytest
 from starlette.responses import PlainTextResponse
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.web.master_facts import MasterFacts
 from pyalluxio.web.server import WebServer, bind
-from pyalluxio.wire.tls import Tls, client_context
+from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.wire.auth.tls import Tls, client_context
 from tests.certificates import Authority
 from tests.ports import has_ipv6_loopback
 from tests.unit.web.cluster_facts import facts, pages

@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.web import worker_app
 from pyalluxio.web.views.worker import worker
 from pyalluxio.web.worker_app import WorkerPages
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 from tests.configuration import conf_of
 from tests.unit.web.cluster_facts import GB, visit
 

@@ -9,12 +9,12 @@ from typing import Any
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.errors import AlluxioError, BlockInfoMissing, NotFound, Unavailable
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from pyalluxio.worker.masters.master_link import BLOCK_CLIENTS, BLOCKS, FILES, MasterLink
 
 

@@ -13,11 +13,11 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, FileDoesNotExist
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.local.names import content_hash
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.handlers import handlers_of
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.server import ASYNCIO, Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.metrics import WorkerMetrics

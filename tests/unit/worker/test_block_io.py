@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import OutOfRange
-from pyalluxio.wire.frames import read_response
+from pyalluxio.wire.blocks.frames import read_response
 from pyalluxio.worker.disk.block_io import ReadFile
 from pyalluxio.worker.disk.disk import Disk
 

@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio.errors import DataLoss, NotFound, Unavailable
 from pyalluxio.ids import BlockId, block_id
-from pyalluxio.wire.checksums import PIECE_BYTES
+from pyalluxio.wire.blocks.checksums import PIECE_BYTES
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk.blocks import UNWRITTEN_S_MAX, FoundBlock, unwritten
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session

@@ -38,12 +38,12 @@ from pyalluxio.client.write.block_writer import (
 )
 from pyalluxio.errors import DataLoss, NotFound, Unavailable
 from pyalluxio.ids import BlockId
-from pyalluxio.wire import frames
-from pyalluxio.wire.channel import ChannelOptions, Stream
-from pyalluxio.wire.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
+from pyalluxio.wire.blocks import frames
+from pyalluxio.wire.blocks.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.client.channel import ChannelOptions, Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import scrub
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
@@ -308,7 +308,7 @@ async def test_bytes_that_change_on_their_way_are_refused(
             response.chunk.data = response.chunk.data[::-1]
         return response
 
-    monkeypatch.setattr("pyalluxio.wire.channel.Stream.read", damaging_chunks)
+    monkeypatch.setattr("pyalluxio.wire.client.channel.Stream.read", damaging_chunks)
     request = pb.CacheRequest(block_id=A, length=len(CONTENT), source_host="127.0.0.1", source_port=source.server.port)
     with pytest.raises(Unavailable, match="damaged on their way"):
         await worker.unary("Cache", request)

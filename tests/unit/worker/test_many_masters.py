@@ -19,11 +19,11 @@ from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
 from pyalluxio.errors import NotLeader, Unavailable
 from pyalluxio.processes.worker.worker import _reported_masters, _same_master
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.server import GRPCIO, Server
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.server import GRPCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters import heartbeat as heartbeat_module
 from pyalluxio.worker.masters import reporting as reporting_module

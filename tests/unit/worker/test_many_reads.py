@@ -14,9 +14,9 @@ import pytest
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
 from pyalluxio.errors import InvalidArgument, NotFound, Status
 from pyalluxio.ids import BlockId
+from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX, BATCH_BYTES_MAX, SMALL_BLOCKS
 from pyalluxio.wire.gen import small_block_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import AHEAD_BLOCK_BYTES_MAX, BATCH_BLOCKS_MAX, BATCH_BYTES_MAX, SMALL_BLOCKS
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc import fetched_ahead
 from pyalluxio.worker.rpc.batched_reads import small_ranges

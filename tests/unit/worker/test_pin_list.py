@@ -13,12 +13,12 @@ import pytest
 from pyalluxio.errors import NotFound, Unavailable
 from pyalluxio.ids import InodeId
 from pyalluxio.master.persist.pinned_files import PinnedFiles
-from pyalluxio.master.rpc.file_worker_service import FileSystemMasterWorkerService
+from pyalluxio.master.rpc.files.file_worker_service import FileSystemMasterWorkerService
 from pyalluxio.master.state.effects import PinChanged, PinsCleared
 from pyalluxio.master.state.tx import PINNED, TO_BE_PERSISTED
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.store.block_store import BlockStore
 from pyalluxio.worker.store.file_ids import FileIds

@@ -8,9 +8,9 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, UfsError, Unavailable
 from pyalluxio.ids import block_id
-from pyalluxio.master.jobs.load_job import Block
+from pyalluxio.master.jobs.file_parts import Block
 from pyalluxio.master.replication.worker_calls import WorkerCalls
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
 from tests.ports import free_port
 from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotFound, PermissionDenied, Status, Unavailable
+from pyalluxio.wire.auth.grants import NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
+from pyalluxio.wire.auth.sasl import TOKEN, Identity
 from pyalluxio.wire.gen import grant_pb2 as pb
-from pyalluxio.wire.grants import NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
-from pyalluxio.wire.sasl import TOKEN, Identity
 from pyalluxio.worker.access import rights as module
 from pyalluxio.worker.access.rights import Question, Rights, holder_of
 

@@ -17,10 +17,10 @@ import pytest
 
 from pyalluxio.errors import Status, Unavailable
 from pyalluxio.obs.request_id import HEADER, Named, current_id, current_request
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.handlers import Call, Handler
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.stream_calls import SERVICE
 from pyalluxio.worker.serving import upkeep

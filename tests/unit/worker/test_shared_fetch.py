@@ -16,8 +16,8 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.errors import NotFound, OutOfRange
-from pyalluxio.wire import checksums
-from pyalluxio.wire.frames import data_and_checksum
+from pyalluxio.wire.blocks import checksums
+from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import open_pages, page_file

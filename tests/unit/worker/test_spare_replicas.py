@@ -16,7 +16,7 @@ from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.client.read.block_reader import RemoteBlockReader
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId, block_id
-from pyalluxio.wire.frames import data_and_checksum
+from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import response_with

@@ -24,11 +24,11 @@ from pyalluxio.errors import (
     WorkerNotFound,
 )
 from pyalluxio.ids import InodeId, block_id, file_id_of_block
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.frames import data_of_write_request, read_response, write_request
+from pyalluxio.wire.blocks.frames import data_of_write_request, read_response, write_request
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker import metrics as counters
 from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.waiting import until

@@ -25,7 +25,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import DeadlineExceeded, FailedPrecondition
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local.local_process import START_TIMEOUT_S, STOP_TIMEOUT_S
-from pyalluxio.wire.checksums import crc32c
+from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.worker.metrics import BYTES_READ_PER_UFS
 
 if TYPE_CHECKING:

@@ -30,7 +30,8 @@ from pyalluxio.processes.setup import node_certificate, secure_files
 from pyalluxio.processes.setup.authority import AUTHORITY_DAYS, Authority
 from pyalluxio.processes.setup.node_certificate import NODE_DAYS
 from pyalluxio.processes.setup.secure_files import AUTHORITY, FOLDER
-from pyalluxio.wire import options, tls
+from pyalluxio.wire.auth import tls
+from pyalluxio.wire.server import options
 
 MESSAGE_BYTES_MAX = 1 << 20
 THIS_HOST = Host("localhost", is_local=True)

@@ -60,7 +60,7 @@ def validate(invocation: Invocation, kind: str | None, form: str, target: str, c
 def _configuration(invocation: Invocation, form: str) -> int:
     from pyalluxio.conf.validate import problems
     from pyalluxio.processes.validation.root_address import require_served
-    from pyalluxio.wire.tls import Tls
+    from pyalluxio.wire.auth.tls import Tls
 
     errors: list[str] = []
     try:

@@ -29,7 +29,7 @@ from pyalluxio.processes.local.starting import Outcome
 from pyalluxio.processes.local_cluster import LocalCluster
 from pyalluxio.processes.master import backup_source
 from pyalluxio.proxy.access_keys import KEYS_FILE
-from pyalluxio.wire.tls import CA
+from pyalluxio.wire.auth.tls import CA
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -24,7 +24,7 @@ from pyalluxio.processes.local import proc, ready
 from pyalluxio.processes.local.local_process import make_folder
 from pyalluxio.processes.validation import folders
 from pyalluxio.ufs.objects import upload_buffer
-from pyalluxio.wire import open_files, own_user
+from pyalluxio.wire.server import open_files, own_user
 
 logger = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from pyalluxio.errors import AlluxioError, NotFound
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
 ANSWER_S = 5.0
 SIDE_BY_SIDE_MAX = 16
@@ -64,7 +64,7 @@ async def all_running(conf: Configuration) -> list[Running]:
 async def _workers(conf: Configuration, leader: str) -> list[Running]:
     from pyalluxio.client.masters.connection import channel_options
     from pyalluxio.processes.hosts import host_files
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
     from pyalluxio.wire.gen import block_master_pb2 as pb
     from pyalluxio.wire.methods import method
 
@@ -120,7 +120,7 @@ async def ask_each(
 ) -> Answers:
     """Ask several at a time; the failure of one does not affect the rest."""
     from pyalluxio.client.masters.connection import channel_options
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
     answers = Answers([], [])
     places = asyncio.Semaphore(SIDE_BY_SIDE_MAX)

@@ -73,7 +73,7 @@ async def _freed(invocation: Invocation, client: MasterClient, worker: KnownWork
     """Let a worker free its blocks, and return its answer; show on a terminal how much it still has."""
     from pyalluxio.cli.fs.progress_line import progress_line
     from pyalluxio.client.masters.connection import channel_options
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
     from pyalluxio.wire.gen import block_worker_pb2 as pb
     from pyalluxio.wire.methods import method
 

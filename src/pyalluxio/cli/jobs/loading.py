@@ -16,7 +16,7 @@ from pyalluxio.errors import InvalidArgument
 if TYPE_CHECKING:
     from pyalluxio.cli.invocation import Invocation
     from pyalluxio.client.file_system import AsyncFileSystem
-    from pyalluxio.wire.job_configs import LoadCliConfig
+    from pyalluxio.wire.java.job_configs import LoadCliConfig
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -103,7 +103,7 @@ def command(
 
 
 def _config(path: str, batch_size: int, replication: int, wanted: dict[str, list[str]]) -> LoadCliConfig:
-    from pyalluxio.wire.job_configs import LoadCliConfig
+    from pyalluxio.wire.java.job_configs import LoadCliConfig
 
     def names(key: str) -> frozenset[str]:
         return frozenset(name.upper() for name in wanted[key])  # official job masters compare them so

@@ -16,7 +16,7 @@ from pyalluxio.errors import AlluxioError, Unknown, raise_all
 
 if TYPE_CHECKING:
     from pyalluxio.client.admin.jobs import Jobs, Outcome, Progress
-    from pyalluxio.wire.job_configs import JobConfig
+    from pyalluxio.wire.java.job_configs import JobConfig
 
 # Masters limit the number of jobs.
 SIDE_BY_SIDE_MAX = 16

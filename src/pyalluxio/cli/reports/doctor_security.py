@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 from pyalluxio.client.admin.problems import WARNING, Problem
 from pyalluxio.conf.addresses import split
 from pyalluxio.processes import security_warnings
+from pyalluxio.wire.auth.tls import Tls, client_context
 from pyalluxio.wire.gen import block_master_pb2, meta_master_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls, client_context
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient

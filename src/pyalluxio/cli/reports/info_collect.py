@@ -22,7 +22,7 @@ from pyalluxio.errors import AlluxioError
 if TYPE_CHECKING:
     from pyalluxio.cli.cluster.running import Running
     from pyalluxio.processes.troubleshooting_data import Wanted
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
 CHOICES = ("all", "cluster", "conf", "env", "jvm", "log", "metrics")
 NAMES_OF_2_9 = {

@@ -28,12 +28,12 @@ from pyalluxio.cli.up.storage import Storage
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.conf.values import parse_size_bytes
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
-from pyalluxio.fuse import device, mount_table
+from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.wire import own_user
+from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
 NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")

@@ -37,7 +37,7 @@ from pyalluxio.errors import (
     NotFound,
     Unknown,
 )
-from pyalluxio.fuse import mount_table
+from pyalluxio.fuse.kernel import mount_table
 from pyalluxio.master.state.mount_table import uri_is_below
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import proc, starting

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import InvalidArgument, Unimplemented
 from pyalluxio.path import parse_own, require_utf8
-from pyalluxio.wire.credentials import TOKEN_BYTES, TOKEN_PREFIX, hash_of, id_of, is_token, parse_serial
+from pyalluxio.wire.auth.credentials import TOKEN_BYTES, TOKEN_PREFIX, hash_of, id_of, is_token, parse_serial
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import Identity
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient
@@ -50,7 +50,7 @@ class Auth:
 
         Raises:   Unimplemented: the masters are official ones, or older than version 0.3.
         """
-        from pyalluxio.wire.auth_messages import identity_of
+        from pyalluxio.wire.auth.auth_messages import identity_of
 
         return identity_of(await self._call("WhoAmI"))
 
@@ -121,7 +121,7 @@ class Auth:
         return bool((await self._call("RestoreCertificate", serial=parse_serial(serial))).was_revoked)
 
     async def _call(self, name: str, **fields: Any) -> Any:
-        from pyalluxio.wire.auth_messages import SERVICE  # most programs never need these messages
+        from pyalluxio.wire.auth.auth_messages import SERVICE  # most programs never need these messages
 
         rpc = method(SERVICE, name)
         try:

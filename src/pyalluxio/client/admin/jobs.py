@@ -28,7 +28,7 @@ from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
-    from pyalluxio.wire.job_configs import JobConfig
+    from pyalluxio.wire.java.job_configs import JobConfig
 
 StrPath = str | os.PathLike[str]
 
@@ -172,7 +172,7 @@ class Jobs:
 
         Raises:   Unimplemented: official job masters cannot limit the bandwidth.
         """
-        from pyalluxio.wire.job_configs import MigrateCliConfig
+        from pyalluxio.wire.java.job_configs import MigrateCliConfig
 
         if bandwidth is not None:
             job = own.OwnJob(
@@ -240,7 +240,7 @@ class Jobs:
 
     async def submit(self, config: JobConfig) -> int:
         """Begin a job of 2.9; return its number."""
-        from pyalluxio.wire import job_configs
+        from pyalluxio.wire.java import job_configs
 
         if isinstance(config, job_configs.LoadCliConfig):
             await self._sync_if_due(config.path)
@@ -381,7 +381,7 @@ def _job(info: pb.JobInfo) -> Job:
 
 def _text(result: bytes) -> str:
     """Return the text that a job leaves as its result, a serialised object of Java."""
-    from pyalluxio.wire.java_stream import HEADER, decoded_text
+    from pyalluxio.wire.java.java_stream import HEADER, decoded_text
 
     prefix = HEADER + b"t"
     return decoded_text(result[len(prefix) + 2 :]) if result.startswith(prefix) else ""

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from pyalluxio.client.read.block_reader import UfsBlock
 from pyalluxio.errors import AlluxioError, FailedPrecondition, ResourceExhausted
+from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

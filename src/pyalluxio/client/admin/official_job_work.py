@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 from pyalluxio.client.admin import local_loading
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import BlockDoesNotExist, FailedPrecondition, InvalidArgument, WorkerNotFound
+from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.job_configs import JobConfig, MoveConfig, NoopPlanConfig, PersistConfig, SetReplicaConfig
+from pyalluxio.wire.java.job_configs import JobConfig, MoveConfig, NoopPlanConfig, PersistConfig, SetReplicaConfig
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import BlockInfo, FileInfo

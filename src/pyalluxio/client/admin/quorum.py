@@ -23,7 +23,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.retry import is_retryable
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from pyalluxio.wire.methods import method

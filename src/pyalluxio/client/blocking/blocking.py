@@ -35,7 +35,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.path_calls import StrPath
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.portable import at_fork
-from pyalluxio.wire import grpc_after_fork
+from pyalluxio.wire.client import grpc_after_fork
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.portable import IS_WINDOWS, at_fork
-from pyalluxio.wire import grpc_after_fork
+from pyalluxio.wire.client import grpc_after_fork
 
 try:
     from uvloop import new_event_loop

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from pyalluxio.client.masters.tokens import token_source
 from pyalluxio.conf.host import process_user
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.wire.channel import ChannelOptions
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import ChannelOptions
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -26,7 +26,7 @@ from pyalluxio.retry import JITTER
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
-    from pyalluxio.wire.channel import Channel, ChannelOptions
+    from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 MASTERS_MAX = 32  # far beyond any quorum; a bound on what an answer can make a client do
 ANSWER_CHARACTERS_MAX = 160
@@ -307,7 +307,7 @@ class VersionProbe:
 
     async def __call__(self, address: str) -> ClusterInfo:
         # Imported here: a command that only shows its help needs no gRPC.
-        from pyalluxio.wire.channel import Channel
+        from pyalluxio.wire.client.channel import Channel
         from pyalluxio.wire.gen import version_pb2
         from pyalluxio.wire.methods import method
 

@@ -20,7 +20,7 @@ from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError, Unauthenticated
 from pyalluxio.passwords import without_passwords
-from pyalluxio.wire.credentials import check_form
-from pyalluxio.wire.tls import CA, ENABLED
+from pyalluxio.wire.auth.credentials import check_form
+from pyalluxio.wire.auth.tls import CA, ENABLED
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

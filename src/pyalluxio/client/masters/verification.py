@@ -8,11 +8,11 @@ from pyalluxio.client.masters.connection import channel_options
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
-from pyalluxio.wire import auth_messages
-from pyalluxio.wire.credentials import Credential
+from pyalluxio.wire.auth import auth_messages
+from pyalluxio.wire.auth.credentials import Credential
+from pyalluxio.wire.auth.verifier import Verdict, Verifier, check_interval_s
 from pyalluxio.wire.gen import auth_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.verifier import Verdict, Verifier, check_interval_s
 
 
 def verifier_of(conf: Configuration) -> Verifier:

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakSet
 
 from pyalluxio.errors import AlluxioError, Status, Unimplemented, from_status
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, SMALL_BLOCKS
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import BATCH_BLOCKS_MAX, SMALL_BLOCKS
 
 if TYPE_CHECKING:
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
 T = TypeVar("T")
 

@@ -11,7 +11,8 @@ way, and further blocks are opened by asking.
 The same report says how many bytes were read of each block file, however it was opened, for the worker's hits.
 
 In secure mode the folder is closed to clients, and the worker names its socket for descriptors instead
-(`wire/descriptor_socket.py`). Opening a further block is one exchange on that socket, which the worker counts itself.
+(`wire/links/descriptor_socket.py`). Opening a further block is one exchange on that socket, which the worker counts
+itself.
 """
 
 from __future__ import annotations
@@ -22,15 +23,15 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, Unauthenticated
+from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, WorkerAddress
-    from pyalluxio.wire.channel import Stream
-    from pyalluxio.wire.descriptor_socket import DescriptorClient
+    from pyalluxio.wire.client.channel import Stream
+    from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 
 # A worker may be restarted with other folders, and leave its blocks in the old ones.
 KNOWN_FOR_S = 60.0
@@ -80,7 +81,7 @@ class BlockFolders:
         return reader
 
     def _socket(self, address: WorkerAddress, reply: Any) -> DescriptorClient:
-        from pyalluxio.wire.descriptor_socket import DescriptorClient
+        from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 
         known = self._sockets.get(address)
         if known is None or known.name != reply.socketName:

@@ -28,15 +28,15 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.portable import IS_LINUX
-from pyalluxio.wire import frames
-from pyalluxio.wire.channel import Channel, Stream
-from pyalluxio.wire.checksums import STEP_BYTES, Checksums, Mismatch, chunk_checksum, stored_checksums
+from pyalluxio.wire.blocks import frames
+from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, Mismatch, chunk_checksum, stored_checksums
+from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
 
 if TYPE_CHECKING:
-    from pyalluxio.wire.descriptor_socket import Received
+    from pyalluxio.wire.links.descriptor_socket import Received
 
 log = logging.getLogger(__name__)
 

@@ -23,12 +23,12 @@ from pyalluxio.client.read.block_reader import (
     get_block,
 )
 from pyalluxio.errors import AlluxioError, InvariantViolated, Status, Unavailable, Unimplemented
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, WorkerAddress
-    from pyalluxio.wire.channel import Channel
+    from pyalluxio.wire.client.channel import Channel
 
 # How many block files of one file stay open. In a larger file, the further blocks take turns in one of these slots.
 LOCAL_BLOCKS_OPEN_MAX = 16

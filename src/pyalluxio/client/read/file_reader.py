@@ -22,7 +22,7 @@ from pyalluxio.client.read.read_ahead import NEVER, ReadAhead
 from pyalluxio.client.read.runs import Runs
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
-from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

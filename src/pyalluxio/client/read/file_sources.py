@@ -53,9 +53,9 @@ from pyalluxio.errors import (
 from pyalluxio.hedging.policy import size_class
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.ufs import fingerprint
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, SMALL_BLOCK_BYTES_MAX, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import BATCH_BLOCKS_MAX, SMALL_BLOCK_BYTES_MAX, SMALL_BLOCKS, WORKER
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

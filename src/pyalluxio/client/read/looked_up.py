@@ -1,6 +1,6 @@
 """The content of a file that the master does not know yet, from the worker that is looking it up in its bucket.
 
-The master has checked the permission, and commits the file meanwhile; see `master/namespace/first_reads.py`.
+The master has checked the permission, and commits the file meanwhile; see `master/namespace/sync/first_reads.py`.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.file_info import worker_address
 from pyalluxio.errors import AlluxioError
-from pyalluxio.wire.checksums import chunk_checksum
+from pyalluxio.wire.blocks.checksums import chunk_checksum
+from pyalluxio.wire.blocks.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen.first_read_pb2 import AwaitCachedRequest, GetLookedUpRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

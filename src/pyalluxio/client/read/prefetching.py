@@ -27,7 +27,7 @@ from pyalluxio.client.read import block_batches
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
 from pyalluxio.client.read.whole_reads import WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
-from pyalluxio.wire.small_blocks import (
+from pyalluxio.wire.blocks.small_blocks import (
     AHEAD_BLOCK_BYTES_MAX,
     AHEAD_HELD_S,
     BATCH_BLOCKS_MAX,

@@ -22,7 +22,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.read.block_sources import WorkerSource
-from pyalluxio.wire.checksums import SPAN_BYTES
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.coverage import Coverage

@@ -14,9 +14,9 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.errors import AlluxioError, BlockHasNoCopy, InvalidArgument, Unimplemented
+from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
 from pyalluxio.wire.gen import block_link_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import BLOCK_LINKS
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context

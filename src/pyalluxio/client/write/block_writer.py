@@ -17,12 +17,13 @@ from contextlib import asynccontextmanager
 from typing import Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
-from pyalluxio.wire import frames, version_service
-from pyalluxio.wire.channel import Channel, Stream
-from pyalluxio.wire.checksums import STEP_BYTES, Checksums, crc32c
+from pyalluxio.wire.blocks import frames
+from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, crc32c
+from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2, version_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.server import version_service
 
 # A local writer that does not know its length reserves this much, and doubles that by steps of up to the second size.
 RESERVE_BYTES_MIN, RESERVE_MORE_BYTES_MAX = 1 << 20, 8 << 20

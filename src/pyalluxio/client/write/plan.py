@@ -13,7 +13,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import NamedTuple, Protocol
 
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 
 WRITTEN_THROUGH = frozenset({"CACHE_THROUGH", "THROUGH"})
 

@@ -29,7 +29,7 @@ from pyalluxio.journal.disk.meta_file import fsync_folder, read_values, replace_
 from pyalluxio.journal.disk.segment import HEADER, Segment, SegmentName, TornTail, scan
 from pyalluxio.obs.histogram import Histogram
 from pyalluxio.raft.messages import NO_INDEX, NO_TERM, Configuration, Entry, EntryKind, LogPosition, within
-from pyalluxio.wire.open_files import using_reserve
+from pyalluxio.wire.server.open_files import using_reserve
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from pyalluxio.conf import properties_file
 from pyalluxio.ids import Term
 from pyalluxio.journal.disk import record
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, HardState, PeerId, Restore
-from pyalluxio.wire.open_files import using_reserve
+from pyalluxio.wire.server.open_files import using_reserve
 
 HARD_STATE_NAME = "raft-meta"
 CONFIGURATION_NAME = "raft-meta.conf"

@@ -17,7 +17,7 @@ from msgspec import Struct
 from pyalluxio import errors
 from pyalluxio.ids import Index, Term
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, Peer, PeerId
-from pyalluxio.wire.frames import read_varint, varint
+from pyalluxio.wire.blocks.frames import read_varint, varint
 from pyalluxio.wire.gen import ratis_pb2
 
 CHECKSUM_BYTES = 4

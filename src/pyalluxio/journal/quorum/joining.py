@@ -31,9 +31,9 @@ from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import CLIENT_SERVICE, REFUSED
 from pyalluxio.raft.messages import Peer
 from pyalluxio.retry import RetryPolicy
+from pyalluxio.wire.auth.tls import Tls, connect_async
 from pyalluxio.wire.gen import raft_journal_pb2, ratis_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from pyalluxio.wire.tls import Tls, connect_async
 
 log = logging.getLogger(__name__)
 

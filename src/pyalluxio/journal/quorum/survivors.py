@@ -18,8 +18,8 @@ from msgspec import Struct, field
 
 from pyalluxio.journal.transport.raft_wire import GROUP_ID
 from pyalluxio.journal.transport.ratis_services import ADMIN_SERVICE
+from pyalluxio.wire.auth.tls import Tls, connect
 from pyalluxio.wire.gen import ratis_pb2
-from pyalluxio.wire.tls import Tls, connect
 
 ANSWER_TIMEOUT_S = 2.0
 ASKED_AT_ONCE_MAX = 32

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import grpc
 
-from pyalluxio.wire.callers import (
+from pyalluxio.wire.auth.callers import (
     NODE_UNIT,
     Caller,
     Hosts,

@@ -7,8 +7,8 @@ from typing import Final
 import grpc
 from msgspec import Struct
 
-from pyalluxio.wire import open_files
-from pyalluxio.wire.tls import Tls, connect
+from pyalluxio.wire.auth.tls import Tls, connect
+from pyalluxio.wire.server import open_files
 
 MB = 1 << 20
 # The fraction of a master's descriptors that connections to the journal's port may take.

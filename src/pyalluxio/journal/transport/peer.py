@@ -35,7 +35,7 @@ from pyalluxio.raft.messages import (
     VoteRequest,
 )
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.tls_trouble import may_be_tls, why_refused
+from pyalluxio.wire.client.tls_trouble import may_be_tls, why_refused
 
 log = logging.getLogger(__name__)
 

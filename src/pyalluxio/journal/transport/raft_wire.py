@@ -46,7 +46,7 @@ from pyalluxio.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from pyalluxio.wire.frames import varint
+from pyalluxio.wire.blocks.frames import varint
 from pyalluxio.wire.gen import ratis_pb2
 
 # Alluxio's masters, and its job masters on their own port, all use this Raft group.

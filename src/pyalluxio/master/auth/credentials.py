@@ -18,9 +18,9 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops import credentials as operations
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES, TOKENS, View
-from pyalluxio.wire.credentials import Credential, check_form, hash_of, id_of, is_token, parse_serial, utc
-from pyalluxio.wire.sasl import CERTIFICATE, Identity
-from pyalluxio.wire.verifier import Verdict, check_expiry
+from pyalluxio.wire.auth.credentials import Credential, check_form, hash_of, id_of, is_token, parse_serial, utc
+from pyalluxio.wire.auth.sasl import CERTIFICATE, Identity
+from pyalluxio.wire.auth.verifier import Verdict, check_expiry
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from pyalluxio.errors import Unauthenticated
 from pyalluxio.master.auth.issuer_keys import ALGORITHMS, IssuerKeys, Key, Timing
 from pyalluxio.master.auth.issuers import PREFIX, Issuer, issuers_of
 from pyalluxio.master.auth.key_download import download
-from pyalluxio.wire.sasl import JWT, Identity
+from pyalluxio.wire.auth.sasl import JWT, Identity
 
 JWT_LENGTH_MAX: Final = 32 * 1024
 # How far an issuer's clock may be ahead. Expiry has no such allowance.

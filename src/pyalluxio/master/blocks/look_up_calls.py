@@ -21,10 +21,10 @@ from pyalluxio.master.blocks.worker_facts import Worker
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.blocks.small_blocks import FIRST_READS
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.first_read_pb2 import LookUpResponse
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import FIRST_READS
 
 log = logging.getLogger(__name__)
 

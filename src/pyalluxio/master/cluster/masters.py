@@ -15,7 +15,7 @@ from msgspec import Struct
 from pyalluxio.errors import NotFound, ResourceExhausted
 from pyalluxio.master.cluster.config_report import Reported, ServerConfiguration, reported_properties
 from pyalluxio.wire.gen import meta_master_pb2 as pb
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.meta.MetaMasterMasterService"
 MASTERS_MAX = 1_000

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, NoLeader
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress
 from pyalluxio.wire.methods import method

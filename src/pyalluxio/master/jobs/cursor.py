@@ -14,7 +14,7 @@ from msgspec import Struct
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.journal.entries import LOST, PERSISTED
-from pyalluxio.master.jobs.load_job import Block, FilePart
+from pyalluxio.master.jobs.file_parts import Block, FilePart
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import EXECUTE, READ

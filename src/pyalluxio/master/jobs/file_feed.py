@@ -10,7 +10,7 @@ from contextlib import aclosing
 from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, NotLeader
-from pyalluxio.master.jobs.settled import Settled
+from pyalluxio.master.jobs.scheduling.settled import Settled
 from pyalluxio.master.jobs.walk import Step
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from pyalluxio.journal.entries import JobState
-from pyalluxio.wire.sasl import ANONYMOUS, Identity
+from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 
 
 class JobKind(StrEnum):

@@ -28,18 +28,18 @@ from pyalluxio.errors import (
 )
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobState
 from pyalluxio.master.jobs import journaled_jobs
-from pyalluxio.master.jobs.dispatcher import Dispatcher
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.job_numbers import next_number
 from pyalluxio.master.jobs.journaled_jobs import Stored
 from pyalluxio.master.jobs.kinds import Kind, Run
-from pyalluxio.master.jobs.task_queue import FAILURES_LISTED_MAX, Failure
+from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
+from pyalluxio.master.jobs.scheduling.task_queue import FAILURES_LISTED_MAX, Failure
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks, credentials
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.wire import users
-from pyalluxio.wire.sasl import ANONYMOUS, Identity
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
 
 K = TypeVar("K")
 T = TypeVar("T")

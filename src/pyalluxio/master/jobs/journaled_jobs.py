@@ -10,13 +10,13 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobRemovedEntry, JobState
 from pyalluxio.master.jobs.job import JobKind, JobRequest
 from pyalluxio.master.jobs.job_numbers import began_ms, id_of, number_of
-from pyalluxio.master.jobs.task_queue import Failure, Refusal
+from pyalluxio.master.jobs.scheduling.task_queue import Failure, Refusal
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state import features
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.load_entries import as_load_job, from_load_job
 from pyalluxio.master.state.tx import JOB_FAILURES, JOB_PROGRESS, JOBS, LOAD_JOBS
-from pyalluxio.wire import users
+from pyalluxio.wire.auth import users
 
 
 class Stored(Struct, frozen=True):

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry
 from pyalluxio.master.jobs.job import JobRequest
-from pyalluxio.master.jobs.task_queue import Failure
+from pyalluxio.master.jobs.scheduling.task_queue import Failure
 
 
 class Run(Protocol):

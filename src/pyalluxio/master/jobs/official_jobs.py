@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted
 from pyalluxio.journal.entries import JobState
-from pyalluxio.wire.job_configs import JobConfig
+from pyalluxio.wire.java.job_configs import JobConfig
 
 log = logging.getLogger(__name__)
 

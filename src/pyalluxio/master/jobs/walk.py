@@ -12,9 +12,9 @@ from msgspec import Struct
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, NotLeader, Unavailable
 from pyalluxio.master.jobs.cursor import Cursor
+from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.path_times import Descendants
-from pyalluxio.master.namespace.ufs_sync import Metadata, Wanted
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.retry import Retry, RetryPolicy

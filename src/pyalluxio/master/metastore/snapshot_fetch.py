@@ -23,7 +23,7 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.master.metastore.snapshots import FORMAT, Chunk, Receiving, Snapshot, Snapshots
 from pyalluxio.raft.messages import LogPosition
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.channel import Channel
+from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
 from pyalluxio.wire.methods import method
 

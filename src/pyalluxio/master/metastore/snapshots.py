@@ -35,7 +35,7 @@ from pyalluxio.master.metastore.snapshot_numbers import SnapshotNumbers
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.state import features
 from pyalluxio.raft.messages import Configuration, LogPosition
-from pyalluxio.wire.open_files import using_reserve
+from pyalluxio.wire.server.open_files import using_reserve
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ import os
 from enum import Enum
 from pathlib import Path
 
-from pyalluxio.wire.open_files import using_reserve
+from pyalluxio.wire.server.open_files import using_reserve
 
 FILE_NAME = "marker.json"
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")

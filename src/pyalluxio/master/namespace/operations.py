@@ -29,11 +29,11 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S, Batch, Pipeline
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeChanges, is_completing
 from pyalluxio.master.namespace.access_times import AccessTimes
-from pyalluxio.master.namespace.folder_records import FolderRecords
-from pyalluxio.master.namespace.name_clashes import NameClashes
-from pyalluxio.master.namespace.published_files import PublishedFiles
 from pyalluxio.master.namespace.reserved_files import ReservedFiles
-from pyalluxio.master.namespace.under_storages import UnderStorages
+from pyalluxio.master.namespace.storage.folder_records import FolderRecords
+from pyalluxio.master.namespace.storage.name_clashes import NameClashes
+from pyalluxio.master.namespace.storage.published_files import PublishedFiles
+from pyalluxio.master.namespace.storage.under_storages import UnderStorages
 from pyalluxio.master.ops import (
     changes,
     checks,
@@ -62,9 +62,9 @@ from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_ur
 from pyalluxio.master.state.tx import INODES, Store
 from pyalluxio.path import has_prefix
 from pyalluxio.ufs.registry import use_of_server_rights
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.tls import SECURE
-from pyalluxio.wire.users import NO_TERMS, Terms, User
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.auth.users import NO_TERMS, Terms, User
 
 log = logging.getLogger(__name__)
 

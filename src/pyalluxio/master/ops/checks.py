@@ -21,8 +21,8 @@ from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import split_uri
 from pyalluxio.master.state.tx import EDGES, INODES, UFS_MODES
-from pyalluxio.wire.groups import belongs
-from pyalluxio.wire.users import NO_TERMS, limited
+from pyalluxio.wire.auth.groups import belongs
+from pyalluxio.wire.auth.users import NO_TERMS, limited
 
 
 def is_superuser(context: ReadContext) -> bool:

@@ -22,7 +22,7 @@ from pyalluxio.master.state.effects import Effect
 from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
 from pyalluxio.master.state.tx import MOUNTS, ReadTx, Tx
-from pyalluxio.wire.users import NO_TERMS, Terms
+from pyalluxio.wire.auth.users import NO_TERMS, Terms
 
 T = TypeVar("T")
 

@@ -29,8 +29,8 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state.features import Feature, is_on, why_off
 from pyalluxio.master.state.tx import REVOKED_CERTIFICATES, TOKENS, ReadTx
-from pyalluxio.wire.credentials import id_of, utc
-from pyalluxio.wire.sasl import CERTIFICATE, TOKEN, Identity
+from pyalluxio.wire.auth.credentials import id_of, utc
+from pyalluxio.wire.auth.sasl import CERTIFICATE, TOKEN, Identity
 
 LIFETIME_MAX: Final = "alluxio.security.token.lifetime.max"
 DEFAULT_LIFETIME_MS: Final = 30 * 86_400_000

@@ -72,7 +72,7 @@ class DeleteRequest(Struct):
     operation_id: OperationId | None = None
     unfinished_id: int | None = None  # delete only this file, and only if its writer has abandoned it
     file_id: int | None = None  # delete only this file
-    is_key: bool = False  # as in a bucket: its directory gets no marker; see `namespace/empty_prefixes.py`
+    is_key: bool = False  # as in a bucket: its directory gets no marker; see `namespace/calls/empty_prefixes.py`
 
 
 class UfsOutcome(Struct):
@@ -271,7 +271,7 @@ def _keeps_parent(request: DeleteRequest, inode: Inode, parent: Inode) -> bool:
     """Return whether a bucket has to keep the directory of a deleted path, with a marker if necessary."""
     if request.is_key or key_folders.is_upload(inode.xattr) or key_folders.is_upload(parent.xattr):
         return False
-    return request.unfinished_id is None  # for a write that is given up, see `namespace/empty_prefixes.py`
+    return request.unfinished_id is None  # for a write that is given up, see `namespace/calls/empty_prefixes.py`
 
 
 def _add_node(context: ReadContext, planned: DeletePlan, path: str, inode: Inode, listed: UfsOutcome | None) -> None:

@@ -41,7 +41,7 @@ from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES, INTENTS, ReadTx
-from pyalluxio.wire.users import NO_TERMS, Terms, terms_of, with_terms
+from pyalluxio.wire.auth.users import NO_TERMS, Terms, terms_of, with_terms
 
 _KINDS: dict[str, type[Any]] = {
     "createFile": CreateFileRequest,

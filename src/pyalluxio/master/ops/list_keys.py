@@ -14,7 +14,7 @@ from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.ufs.key_order import LAST, just_before
-from pyalluxio.wire.users import Terms
+from pyalluxio.wire.auth.users import Terms
 
 EXAMINED_MAX = 1100  # in one step of the loop; a little more than a page of S3
 

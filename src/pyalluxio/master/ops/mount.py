@@ -52,7 +52,7 @@ from pyalluxio.master.state.mount_table import (
     split_uri,
     uri_is_below,
 )
-from pyalluxio.wire.users import limited
+from pyalluxio.wire.auth.users import limited
 
 SUPERUSER_REQUIRED = "alluxio.master.mount.superuser.required"
 USER_BUCKETS = "alluxio.master.mount.user.buckets.enabled"

@@ -17,11 +17,11 @@ from pyalluxio.client.read.block_reader import ReadRange
 from pyalluxio.client.read.block_sources import BlockSource, WorkerSource
 from pyalluxio.client.read.failover import BlockRead, Sources
 from pyalluxio.errors import BlockDoesNotExist, UfsError
-from pyalluxio.master.namespace.under_storages import UnderStorages
+from pyalluxio.master.namespace.storage.under_storages import UnderStorages
 from pyalluxio.master.persist.persistence import OwnTask
 from pyalluxio.ufs.checked_reader import open_checked
 from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsReader, UfsWriter
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 CHUNK_TIMEOUT_S = 60.0
 COPY_BYTES = 4 << 20

@@ -41,8 +41,8 @@ from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
-from pyalluxio.master.namespace.storage_findings import found_status
+from pyalluxio.master.namespace.storage.published_files import Content
+from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.ops import older_version, persist_done, write_through
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus

@@ -23,7 +23,7 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.storage.published_files import Content
 from pyalluxio.master.ops import live_writers, ttl_expire, write_through
 from pyalluxio.master.ops.ttl_expire import Due
 from pyalluxio.master.persist.target_writes import TargetWrites

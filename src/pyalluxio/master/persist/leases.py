@@ -14,7 +14,7 @@ from typing import Generic, TypeVar
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.storage.published_files import Content
 from pyalluxio.wire.gen import publication_pb2
 
 log = logging.getLogger(__name__)

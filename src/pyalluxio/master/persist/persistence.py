@@ -26,7 +26,7 @@ from msgspec import Struct, field
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, UfsRefused
 from pyalluxio.journal.entries import TO_BE_PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.storage.published_files import Content
 from pyalluxio.master.ops import conflicts, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -44,7 +44,7 @@ from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
 from pyalluxio.ufs import ConditionFailed, CreateOptions, Ufs, UfsWriter, attributes
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.reserved_paths import persist_path
-from pyalluxio.wire.checksums import NO_GOOD_COPY
+from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY
 
 log = logging.getLogger(__name__)
 

@@ -42,8 +42,8 @@ from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
-from pyalluxio.master.namespace.under_storages import fingerprint_text
+from pyalluxio.master.namespace.storage.published_files import Content
+from pyalluxio.master.namespace.storage.under_storages import fingerprint_text
 from pyalluxio.master.ops import write_through
 from pyalluxio.master.ops.ufs_steps import StepResult
 from pyalluxio.master.persist.leases import Lease, Leases, content_in

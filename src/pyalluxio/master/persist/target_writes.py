@@ -26,7 +26,7 @@ from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.published_files import Content
+from pyalluxio.master.namespace.storage.published_files import Content
 from pyalluxio.master.ops import complete_file, target_write, write_through
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.get_new_block_id import file_to_write

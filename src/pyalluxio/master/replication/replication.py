@@ -29,7 +29,7 @@ from pyalluxio.errors import AlluxioError, DeadlineExceeded, NotLeader, Resource
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import Worker, WorkerState
-from pyalluxio.master.jobs.load_job import Block as StoredBlock
+from pyalluxio.master.jobs.file_parts import Block as StoredBlock
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.replication.next_step import (

@@ -7,9 +7,9 @@ from typing import Any
 
 from pyalluxio.client.admin.block_fetches import BlockFetches
 from pyalluxio.errors import DeadlineExceeded, ResourceExhausted, Status, UfsError
-from pyalluxio.master.jobs.load_calls import LoadCalls
-from pyalluxio.master.jobs.load_job import Block
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.master.jobs.file_parts import Block
+from pyalluxio.master.jobs.load.load_calls import LoadCalls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 

@@ -44,7 +44,7 @@ from pyalluxio.master.ops import block_records
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, Command, CommandType, Metric, MetricType, WorkerNetAddress
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 

@@ -13,8 +13,8 @@ from google.protobuf.message import DecodeError
 from msgspec import Struct
 
 from pyalluxio.master.commit.waits import wait_of
-from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.methods import Method
+from pyalluxio.wire.server.handlers import Call
 
 SLOW_S = 1.0
 STUCK_S = 10.0

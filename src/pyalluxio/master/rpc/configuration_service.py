@@ -24,13 +24,13 @@ from pyalluxio.conf.configuration import change_problem, value_problem
 from pyalluxio.conf.masked import shown
 from pyalluxio.errors import InvalidArgument, Unauthenticated
 from pyalluxio.path import parse
+from pyalluxio.wire.auth.sasl import ANONYMOUS, Identity
+from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty
-from pyalluxio.wire.handlers import Call
 from pyalluxio.wire.properties import WITHHELD, properties_of
-from pyalluxio.wire.sasl import ANONYMOUS, Identity
-from pyalluxio.wire.sasl_service import identity_of_certificate
-from pyalluxio.wire.tls import SECURE
+from pyalluxio.wire.server.handlers import Call
+from pyalluxio.wire.server.sasl_service import identity_of_certificate
 
 SERVICE = "alluxio.grpc.meta.MetaMasterConfigurationService"
 OPEN_RPCS = ("GetConfiguration", "GetConfigHash")

@@ -30,7 +30,7 @@ from pyalluxio.raft.messages import Role
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 

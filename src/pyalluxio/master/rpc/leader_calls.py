@@ -20,8 +20,8 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, InvariantViolated, NotLeader
 from pyalluxio.master.commit.confirmation import Confirmation
 from pyalluxio.master.rpc.calls_under_way import CallsUnderWay
-from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.methods import Method
+from pyalluxio.wire.server.handlers import Call, Handler
 
 # Replies to these calls are sent after the commit of their changes. If there was nothing to change, the pipeline has
 # confirmed the leadership.

@@ -15,7 +15,7 @@ from pyalluxio.master.cluster.masters import MasterRow
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, NetAddress
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.meta.MetaMasterClientService"
 PROXY_SERVICE = "alluxio.grpc.meta.MetaMasterProxyService"

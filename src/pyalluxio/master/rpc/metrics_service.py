@@ -11,7 +11,7 @@ from pyalluxio.obs.exposition import Numbers
 from pyalluxio.wire.gen import metric_master_pb2 as pb
 from pyalluxio.wire.gen.cache_use_pb2 import CacheUse, CacheUseRequest
 from pyalluxio.wire.gen.common_pb2 import MetricType
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.metric.MetricsMasterClientService"
 

@@ -11,7 +11,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import limits, quotas
 from pyalluxio.master.state.quotas import Holder, Kind, Priority
 from pyalluxio.wire.gen import quota_pb2 as pb
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "pyalluxio.quota.QuotaService"
 WORKER_SERVICE = "pyalluxio.quota.ShareService"

@@ -28,7 +28,7 @@ from pyalluxio.master.metastore.paced_writes import Pace
 from pyalluxio.master.metastore.snapshots import FORMAT, Reading, Snapshot, Snapshots
 from pyalluxio.raft.messages import LogPosition
 from pyalluxio.wire.gen import raft_journal_pb2 as pb
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.wire.gen.storage_limit_pb2 import AllowanceRequest, AllowanceResponse
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "pyalluxio.storage.StorageLimitService"
 

@@ -18,7 +18,7 @@ PREFIX = "pyalluxio.intent."
 REMOVAL_PREFIX = "pyalluxio.worker."
 # Set on the root while a backup is being restored (`backup/restore.py`).
 RESTORING = "pyalluxio.restoring"
-# Set on mount points: the folder that is mounted (`namespace/folder_records.py`).
+# Set on mount points: the folder that is mounted (`namespace/storage/folder_records.py`).
 FOLDER = "pyalluxio.folder"
 # Set on the root when a cluster is created (`ops/bootstrap.py`): only superusers may mount with the servers' rights.
 # Its prefix makes release 0.2 hide it from clients and keep it, too.

@@ -34,10 +34,10 @@ from pyalluxio.errors import (
 )
 from pyalluxio.processes.local import handover, proc, ready
 from pyalluxio.processes.local.proc import Identity
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import version_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import Tls, client_context
 
 FOLDER_MODE = 0o750
 START_TIMEOUT_S = 60.0

@@ -5,20 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyalluxio.master.master import Master
-from pyalluxio.master.rpc import file_service
-from pyalluxio.master.rpc.audited_calls import ADMINISTRATION, IN_SECURE_MODE, Audited
-from pyalluxio.master.rpc.audited_refusals import Refusals
-from pyalluxio.master.rpc.file_service import FileSystemMasterClientService
-from pyalluxio.master.rpc.grant_service import GrantService
-from pyalluxio.master.rpc.hold_service import HoldService
-from pyalluxio.master.rpc.info_bytes import InfoBytes
-from pyalluxio.master.rpc.reachable_paths import only_reachable
-from pyalluxio.master.rpc.reply_cache import ReplyCache, cached
-from pyalluxio.web.job_actions import Audit, without_audit
-from pyalluxio.wire import grants, holds
-from pyalluxio.wire.dispatcher import OnRefused
-from pyalluxio.wire.handlers import Handler, handlers_of
-from pyalluxio.wire.own_cluster import of_own_cluster
+from pyalluxio.master.rpc.files import file_service
+from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
+from pyalluxio.master.rpc.files.hold_service import HoldService
+from pyalluxio.master.rpc.files.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
+from pyalluxio.master.rpc.security.audited_calls import ADMINISTRATION, IN_SECURE_MODE, Audited
+from pyalluxio.master.rpc.security.audited_refusals import Refusals
+from pyalluxio.master.rpc.security.grant_service import GrantService
+from pyalluxio.master.rpc.security.reachable_paths import only_reachable
+from pyalluxio.web.actions.job_actions import Audit, without_audit
+from pyalluxio.wire import holds
+from pyalluxio.wire.auth import grants
+from pyalluxio.wire.server.dispatcher import OnRefused
+from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.own_cluster import of_own_cluster
 
 
 def file_handlers(master: Master) -> list[Handler]:

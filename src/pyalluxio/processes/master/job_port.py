@@ -15,8 +15,8 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.master.restarting_task import restarted
 from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.starting import Port
-from pyalluxio.wire.handlers import Handler
-from pyalluxio.wire.server import Server
+from pyalluxio.wire.server.handlers import Handler
+from pyalluxio.wire.server.server import Server
 
 log = logging.getLogger(__name__)
 

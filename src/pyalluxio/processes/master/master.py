@@ -60,8 +60,8 @@ from pyalluxio.master.metastore.snapshot_policy import purgeable, take_snapshots
 from pyalluxio.master.restarting_task import restarted
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.master.rpc.meta_service import MasterStatus
-from pyalluxio.master.rpc.node_admission import ALLOWED as WORKERS_ALLOWED
-from pyalluxio.master.rpc.node_admission import WorkerAdmission
+from pyalluxio.master.rpc.security.node_admission import ALLOWED as WORKERS_ALLOWED
+from pyalluxio.master.rpc.security.node_admission import WorkerAdmission
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.state import features
 from pyalluxio.processes import process_service
@@ -79,16 +79,16 @@ from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.processes.process_service import ProcessService
 from pyalluxio.processes.setup.master_addresses import rpc_address_of, rpc_addresses
 from pyalluxio.raft.messages import Peer
-from pyalluxio.web.access import Guard
+from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind
-from pyalluxio.wire.access import Access
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.handlers import handlers_of
-from pyalluxio.wire.options import authenticator, direct_port, group_mapping, server_options
+from pyalluxio.wire.auth.tls import SECURE, Tls
+from pyalluxio.wire.auth.verifier import Verifier, check_interval_s
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.properties import OF_A_MASTER, properties_of
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.tls import SECURE, Tls
-from pyalluxio.wire.verifier import Verifier, check_interval_s
+from pyalluxio.wire.server.access import Access
+from pyalluxio.wire.server.handlers import handlers_of
+from pyalluxio.wire.server.options import authenticator, direct_port, group_mapping, server_options
+from pyalluxio.wire.server.server import Server
 
 log = logging.getLogger(__name__)
 

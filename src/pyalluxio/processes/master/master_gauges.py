@@ -20,8 +20,8 @@ from pyalluxio.master.jobs.job import JobKind
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatch
-from pyalluxio.master.namespace.revalidation import RevalidationCounts
-from pyalluxio.master.namespace.ufs_sync import SyncCounts
+from pyalluxio.master.namespace.sync.revalidation import RevalidationCounts
+from pyalluxio.master.namespace.sync.ufs_sync import SyncCounts
 from pyalluxio.master.ops import conflicts
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
@@ -32,10 +32,10 @@ from pyalluxio.obs.known_metrics import JOURNALED_PARTS, OPERATIONS
 from pyalluxio.ufs import limits
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.web import health, metrics
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
-from pyalluxio.web.site import FILES
-from pyalluxio.web.storage_spaces import StorageSpaces
-from pyalluxio.web.visitor import VISITOR
+from pyalluxio.web.auth.visitor import VISITOR
+from pyalluxio.web.pages.site import FILES
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
+from pyalluxio.web.sources.storage_spaces import StorageSpaces
 
 if TYPE_CHECKING:
     from pyalluxio.journal.status import JournalStatus
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from pyalluxio.master.metastore.durable_state import DurableState
     from pyalluxio.master.metastore.journal_disk import JournalDisk
     from pyalluxio.ufs.call_times import UfsCallTimes
-    from pyalluxio.wire.call_times import CallTimes
+    from pyalluxio.wire.server.call_times import CallTimes
 
 # Each under storage has some 60 lines for Prometheus; the counters of bytes cover all of them.
 STORAGES_MAX = 20

@@ -23,7 +23,7 @@ from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
 from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.mount import is_open_by_default
-from pyalluxio.master.rpc.file_service import SERVICE as FILES_OF_CLIENTS
+from pyalluxio.master.rpc.files.file_service import SERVICE as FILES_OF_CLIENTS
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
@@ -37,23 +37,22 @@ from pyalluxio.processes.master.master_gauges import (
 )
 from pyalluxio.raft.messages import Peer
 from pyalluxio.web import master_app
-from pyalluxio.web.access import Guard
-from pyalluxio.web.contents import Contents
-from pyalluxio.web.history import STEP_S, History, Reading
-from pyalluxio.web.log_files import LogFiles
-from pyalluxio.web.master_facts import MasterFacts
-from pyalluxio.web.master_sources import MasterSources
-from pyalluxio.web.other_masters import OtherMasters, PeerReports
-from pyalluxio.web.own_calls import OwnCalls
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
-from pyalluxio.web.site import FILES
-from pyalluxio.web.storage_spaces import StorageSpaces
+from pyalluxio.web.actions.own_calls import OwnCalls
+from pyalluxio.web.auth.access import Guard
+from pyalluxio.web.auth.visitor import VISITOR, Listed
+from pyalluxio.web.pages.site import FILES
+from pyalluxio.web.sources.contents import Contents
+from pyalluxio.web.sources.history import STEP_S, History, Reading
+from pyalluxio.web.sources.log_files import LogFiles
+from pyalluxio.web.sources.master_facts import MasterFacts, Persists
+from pyalluxio.web.sources.master_sources import MasterSources
+from pyalluxio.web.sources.other_masters import OtherMasters, PeerReports
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
+from pyalluxio.web.sources.storage_spaces import StorageSpaces
 from pyalluxio.web.views.master import quorum_of
-from pyalluxio.web.views.persisting import Persists
 from pyalluxio.web.views.problems import problems
-from pyalluxio.web.visitor import VISITOR, Listed
+from pyalluxio.wire.auth.users import terms_of
 from pyalluxio.wire.methods import methods_of
-from pyalluxio.wire.users import terms_of
 
 # Calls that programs wait for; heartbeats and reports of masters and workers are none.
 OF_CLIENTS = {method.name for method in methods_of(FILES_OF_CLIENTS)}

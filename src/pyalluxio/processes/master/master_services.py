@@ -31,26 +31,26 @@ from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.ops.credentials import LIFETIME_MAX
 from pyalluxio.master.rpc import (
     configuration_service,
-    file_worker_service,
-    job_service,
     journal_admin_service,
     meta_service,
     metrics_service,
     quota_service,
     storage_limit_service,
 )
-from pyalluxio.master.rpc.auth_service import AuthService
 from pyalluxio.master.rpc.block_service import BlockMasterClientService, BlockMasterWorkerService
 from pyalluxio.master.rpc.configuration_service import MetaMasterConfigurationService
-from pyalluxio.master.rpc.file_worker_service import FileSystemMasterJobService, FileSystemMasterWorkerService
-from pyalluxio.master.rpc.job_quorum import JobMasterQuorum
-from pyalluxio.master.rpc.job_service import JobMasterClientService
+from pyalluxio.master.rpc.files import file_worker_service
+from pyalluxio.master.rpc.files.file_worker_service import FileSystemMasterJobService, FileSystemMasterWorkerService
+from pyalluxio.master.rpc.jobs import job_service
+from pyalluxio.master.rpc.jobs.job_quorum import JobMasterQuorum
+from pyalluxio.master.rpc.jobs.job_service import JobMasterClientService
+from pyalluxio.master.rpc.jobs.official_job_service import OfficialJobService
 from pyalluxio.master.rpc.journal_admin_service import JournalMasterClientService
 from pyalluxio.master.rpc.meta_service import MasterStatus, MetaMasterClientService, MetaMasterProxyService, Proxies
 from pyalluxio.master.rpc.metrics_service import MetricsMasterClientService
-from pyalluxio.master.rpc.node_admission import WorkerAdmission, only
-from pyalluxio.master.rpc.official_job_service import OfficialJobService
 from pyalluxio.master.rpc.quota_service import QuotaService, ShareService
+from pyalluxio.master.rpc.security.auth_service import AuthService
+from pyalluxio.master.rpc.security.node_admission import WorkerAdmission, only
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.rpc.storage_limit_service import StorageLimitService
 from pyalluxio.master.state.acl import READ
@@ -58,11 +58,12 @@ from pyalluxio.obs.exposition import Numbers
 from pyalluxio.processes.master.file_handlers import file_handlers
 from pyalluxio.processes.master.master_gauges import clear_counters
 from pyalluxio.processes.master.official_leader import OfficialLeader
-from pyalluxio.wire import auth_messages, version_service
+from pyalluxio.wire.auth import auth_messages
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPResponse
-from pyalluxio.wire.handlers import Call, Handler, handlers_of
-from pyalluxio.wire.own_cluster import of_own_cluster
-from pyalluxio.wire.version_service import ServiceVersionService
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.handlers import Call, Handler, handlers_of
+from pyalluxio.wire.server.own_cluster import of_own_cluster
+from pyalluxio.wire.server.version_service import ServiceVersionService
 
 SERVED = {
     "FILE_SYSTEM_MASTER_CLIENT_SERVICE",

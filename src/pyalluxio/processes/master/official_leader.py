@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.master.jobs.official_jobs import OfficialJobs
-from pyalluxio.wire import version_service
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import version_pb2 as pb
-from pyalluxio.wire.handlers import Call, Handler
-from pyalluxio.wire.job_configs import JobConfig
+from pyalluxio.wire.java.job_configs import JobConfig
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.server import version_service
+from pyalluxio.wire.server.handlers import Call, Handler
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_system import AsyncFileSystem

@@ -30,7 +30,7 @@ from pyalluxio.processes.proxy.proxy_service import Place, Plan
 from pyalluxio.processes.proxy_address import BIND_HOST, PORT
 from pyalluxio.proxy.access_keys import KEYS_FILE
 from pyalluxio.proxy.connections import STOP_GRACE_S
-from pyalluxio.wire.http2.listening import listening_socket
+from pyalluxio.wire.server.http2.listening import listening_socket
 
 log = logging.getLogger(__name__)
 

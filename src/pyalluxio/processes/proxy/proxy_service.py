@@ -26,10 +26,10 @@ from pyalluxio.proxy.rest.calls import FileCalls
 from pyalluxio.proxy.rest.streams import PROCESSES_MAX, Streams
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.proxy.users import Users
+from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
+from pyalluxio.wire.auth.verifier import check_interval_s
 from pyalluxio.wire.gen import common_pb2, meta_master_pb2
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.tls import ENABLED, SECURE, Tls
-from pyalluxio.wire.verifier import check_interval_s
 
 log = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.processes.setup.secure_files import CA_FILE, CA_KEY_FILE, write_file
-from pyalluxio.wire.callers import NODE_UNIT
+from pyalluxio.wire.auth.callers import NODE_UNIT
 
 AUTHORITY_DAYS: Final = 7300
 COMMON_NAME_BYTES_MAX: Final = 64

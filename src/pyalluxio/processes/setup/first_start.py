@@ -27,11 +27,11 @@ from pyalluxio.processes.setup.format import master_content
 from pyalluxio.processes.setup.master_addresses import rpc_addresses
 from pyalluxio.raft.messages import NO_INDEX, Peer
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.gen import journal_master_pb2 as pb
-from pyalluxio.wire.handlers import Call, handlers_of
-from pyalluxio.wire.options import authenticator, group_mapping, server_options
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.server.handlers import Call, handlers_of
+from pyalluxio.wire.server.options import authenticator, group_mapping, server_options
+from pyalluxio.wire.server.server import Server
 
 RECORD_TEXT = b"A cluster of this name was founded. While this file exists, its masters do not format empty volumes.\n"
 

@@ -16,7 +16,7 @@ from pyalluxio.journal.quorum.forced_recovery import Plan
 from pyalluxio.journal.quorum.own_name import name_in_quorum
 from pyalluxio.journal.quorum.survivors import Answer, Witnesses, ask_journal
 from pyalluxio.master.metastore.state_at_rest import StateAtRest
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.tls import Tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

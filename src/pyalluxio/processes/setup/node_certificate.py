@@ -18,7 +18,7 @@ from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes.setup import authority
 from pyalluxio.processes.setup.authority import Authority
 from pyalluxio.processes.setup.secure_files import AUTHORITY, CA_FILE, NODE_FILE, NODE_KEY_FILE, write_file
-from pyalluxio.wire.tls import covers
+from pyalluxio.wire.auth.tls import covers
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

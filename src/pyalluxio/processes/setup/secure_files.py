@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 from pyalluxio.conf import properties_file, site_file, text_file
 from pyalluxio.conf.loading import SITE_FILE
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.wire import tls
+from pyalluxio.wire.auth import tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

@@ -13,7 +13,7 @@ from pyalluxio.conf.addresses import own_host, own_journal_address, split, worke
 from pyalluxio.conf.problem import Problem
 from pyalluxio.errors import AlluxioError
 from pyalluxio.processes.validation import folders, root_address
-from pyalluxio.wire.tls import Tls
+from pyalluxio.wire.auth.tls import Tls
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration

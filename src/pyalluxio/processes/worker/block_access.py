@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
-from pyalluxio.wire import grants
+from pyalluxio.wire.auth import grants
+from pyalluxio.wire.auth.sasl import ChannelRegistry
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.sasl import ChannelRegistry
 from pyalluxio.worker.access.descriptors import Descriptors
 from pyalluxio.worker.access.guard import Guard
 from pyalluxio.worker.access.rights import Rights

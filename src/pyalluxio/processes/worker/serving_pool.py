@@ -24,7 +24,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local import handover, ready
 from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Settings
 from pyalluxio.retry import Retry, RetryPolicy
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Link

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.host import process_user
 from pyalluxio.errors import AccessDenied
-from pyalluxio.wire.groups import GroupMapping, belongs
-from pyalluxio.wire.users import terms_of
+from pyalluxio.wire.auth.groups import GroupMapping, belongs
+from pyalluxio.wire.auth.users import terms_of
 
 
 def superusers_of_worker(conf: Configuration, groups: GroupMapping) -> Callable[[str], None]:

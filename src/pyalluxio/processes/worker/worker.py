@@ -42,25 +42,25 @@ from pyalluxio.processes.worker.worker_port import STOP_GRACE_S, Port, Settings
 from pyalluxio.retry import RETRYABLE, Retry, RetryPolicy, is_retryable
 from pyalluxio.ufs.registry import load_libraries
 from pyalluxio.web import worker_app
-from pyalluxio.web.access import Guard
-from pyalluxio.web.other_masters import OtherMasters
-from pyalluxio.web.process_numbers import OF_THIS_PROCESS
+from pyalluxio.web.auth.access import Guard
 from pyalluxio.web.server import WebServer, bind
+from pyalluxio.web.sources.other_masters import OtherMasters
+from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.worker_app import WorkerPages
-from pyalluxio.wire.access import Access
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.direct.call_frames import Offer
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.tls import ENABLED, SECURE, Tls
+from pyalluxio.wire.auth.verifier import Verifier
+from pyalluxio.wire.blocks.small_blocks import FIRST_READS
 from pyalluxio.wire.gen import common_pb2
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.handlers import Handler, handlers_of
-from pyalluxio.wire.options import direct_port, group_mapping
+from pyalluxio.wire.links.call_frames import Offer
 from pyalluxio.wire.properties import properties_of
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.small_blocks import FIRST_READS
-from pyalluxio.wire.tls import ENABLED, SECURE, Tls
-from pyalluxio.wire.verifier import Verifier
-from pyalluxio.wire.version_service import SERVICE as VERSION_SERVICE
-from pyalluxio.wire.version_service import ServiceVersionService
+from pyalluxio.wire.server.access import Access
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.options import direct_port, group_mapping
+from pyalluxio.wire.server.server import Server
+from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
+from pyalluxio.wire.server.version_service import ServiceVersionService
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.history_file import HistoryFile
 from pyalluxio.worker.disk.identity import Identity, Membership

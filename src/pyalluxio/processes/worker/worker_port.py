@@ -15,16 +15,16 @@ from typing import NamedTuple
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.worker.superusers import superusers_of_worker
-from pyalluxio.wire.access import Access
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.direct.call_frames import Offer
-from pyalluxio.wire.groups import GroupMapping
-from pyalluxio.wire.handlers import Handler
-from pyalluxio.wire.options import authenticator, server_options
-from pyalluxio.wire.sasl_service import SharedLogins
-from pyalluxio.wire.server import Server
-from pyalluxio.wire.tls import SECURE, Tls
-from pyalluxio.wire.verifier import Verifier
+from pyalluxio.wire.auth.groups import GroupMapping
+from pyalluxio.wire.auth.tls import SECURE, Tls
+from pyalluxio.wire.auth.verifier import Verifier
+from pyalluxio.wire.links.call_frames import Offer
+from pyalluxio.wire.server.access import Access
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.handlers import Handler
+from pyalluxio.wire.server.options import authenticator, server_options
+from pyalluxio.wire.server.sasl_service import SharedLogins
+from pyalluxio.wire.server.server import Server
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
 from pyalluxio.proxy.exchange import SILENT_S
 from pyalluxio.proxy.rest import streams
 from pyalluxio.proxy.rest.streams import Streams
-from pyalluxio.wire.link_frames import Framing
+from pyalluxio.wire.links.link_frames import Framing
 
 CALL, DATA, END, FAILED = range(4)
 # The owner may wait for a new leader, or for a slow under storage.

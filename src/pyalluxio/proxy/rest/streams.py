@@ -16,7 +16,7 @@ from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import AlluxioError, FailedPrecondition, Internal, ResourceExhausted
 from pyalluxio.proxy.file_content import PIECE_BYTES
 from pyalluxio.proxy.users import Account, Users
-from pyalluxio.wire.users import text_of
+from pyalluxio.wire.auth.users import text_of
 
 log = logging.getLogger(__name__)
 

@@ -29,7 +29,7 @@ from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3.names import BOOKKEEPING, Address
 from pyalluxio.ufs.attributes import as_written, of_object
-from pyalluxio.wire.users import terms_of
+from pyalluxio.wire.auth.users import terms_of
 
 log = logging.getLogger(__name__)
 

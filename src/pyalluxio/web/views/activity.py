@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec import Struct
 
 from pyalluxio.master.cluster.takeovers import Leadership
-from pyalluxio.web.history import Step
+from pyalluxio.web.sources.history import Step
 from pyalluxio.web.views import words
 
 LEADERS_SHOWN_MAX = 5

@@ -10,8 +10,8 @@ from pyalluxio.ids import file_id_of_block
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.web.auth.visitor import Listed
 from pyalluxio.web.views.entries import EntryRow, EntryRows
-from pyalluxio.web.visitor import Listed
 
 ROWS_MAX = 100
 # Blocks scanned for one page; each takes a few microseconds.

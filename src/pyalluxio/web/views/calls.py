@@ -9,8 +9,8 @@ from msgspec import Struct
 from pyalluxio.master.commit.waits import Wait
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.rpc.calls_under_way import STUCK_S, SlowCall
+from pyalluxio.web.auth.visitor import is_listed
 from pyalluxio.web.views import words
-from pyalluxio.web.visitor import is_listed
 
 ROWS_MAX = 100
 

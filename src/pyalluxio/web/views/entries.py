@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from urllib.parse import urlencode
-
 from msgspec import Struct
 
 from pyalluxio import path as paths
@@ -12,6 +10,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import cached_bytes
 from pyalluxio.master.state.acl import format_mode
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.web.links import browse_link
 from pyalluxio.web.views import words
 
 # Files of a page may have that many blocks together before their share in the cache is left out: each is a look-up.
@@ -88,11 +87,6 @@ def mode_text(inode: Inode) -> str:
     """Return `drwxr-xr-x`, with a `+` when there are more entries, as `ls` does."""
     is_extended = inode.acl.is_extended or inode.default_acl is not None
     return f"{'d' if inode.is_directory else '-'}{format_mode(inode.mode)}{'+' if is_extended else ''}"
-
-
-def browse_link(path: str, **others: str) -> str:
-    """Return the address of the page of a path."""
-    return "/browse?" + urlencode({"path": path, **others})
 
 
 def crumbs(path: str) -> tuple[tuple[str, str], ...]:

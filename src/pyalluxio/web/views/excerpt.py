@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from pyalluxio.web.views.entries import browse_link
+from pyalluxio.web.links import browse_link
 from pyalluxio.web.views.file import download_link
 from pyalluxio.web.views.plain_text import dump, looks_like_text, plain
 

@@ -11,8 +11,9 @@ from pyalluxio.master.state import intents
 from pyalluxio.master.state.acl import Acl, format_bits
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.passwords import without_passwords
+from pyalluxio.web.links import browse_link
 from pyalluxio.web.views import words
-from pyalluxio.web.views.entries import browse_link, crumbs, mode_text
+from pyalluxio.web.views.entries import crumbs, mode_text
 from pyalluxio.web.views.slices import Slice, part
 
 # Looking where a block is costs a microsecond or two; a file may have 200,000.

@@ -10,7 +10,8 @@ from pyalluxio import path as paths
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import EDGES, INODES
-from pyalluxio.web.views.entries import EntryRow, EntryRows, browse_link, crumbs
+from pyalluxio.web.links import browse_link
+from pyalluxio.web.views.entries import EntryRow, EntryRows, crumbs
 
 ROWS_MAX = 100
 

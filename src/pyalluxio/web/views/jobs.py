@@ -9,11 +9,11 @@ from msgspec import Struct
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.web.auth.visitor import is_listed
+from pyalluxio.web.links import browse_link
 from pyalluxio.web.views import words
-from pyalluxio.web.views.entries import browse_link
 from pyalluxio.web.views.slices import Slice, part
 from pyalluxio.web.views.space import Space
-from pyalluxio.web.visitor import is_listed
 
 # Rates of the first seconds are unreliable, and a job that is almost stalled has no useful estimate.
 REMAINING_MAX_MS = 30 * 86_400_000

@@ -6,7 +6,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio.client.admin.problems import Problem
-from pyalluxio.web.master_facts import MasterFacts
+from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views import words
 from pyalluxio.web.views.activity import Chart, LeaderRow, charts, leaders
 from pyalluxio.web.views.mounts import MountRow, mounts

@@ -12,11 +12,11 @@ from msgspec import Struct
 
 from pyalluxio.conf.masked import masked
 from pyalluxio.web.views import words
-from pyalluxio.wire.call_times import CallTimes
+from pyalluxio.wire.server.call_times import CallTimes
 
 if TYPE_CHECKING:
     # Workers use this module, too, and do not need the modules of a master.
-    from pyalluxio.web.master_facts import MasterFacts
+    from pyalluxio.web.sources.master_facts import MasterFacts
 
 # A cluster may have thousands of under storages; the busiest come first.
 STORAGES_MAX = 50

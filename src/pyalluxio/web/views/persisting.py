@@ -2,27 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from itertools import islice
 
 from msgspec import Struct
 
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.persist.persistence import PersistHistory
 from pyalluxio.master.state.tx import INODES, TO_BE_PERSISTED
+from pyalluxio.web.auth.visitor import Listed
+from pyalluxio.web.links import browse_link
+from pyalluxio.web.sources.master_facts import Persists
 from pyalluxio.web.views import words
-from pyalluxio.web.views.entries import EntryRow, EntryRows, browse_link
-from pyalluxio.web.visitor import Listed
+from pyalluxio.web.views.entries import EntryRow, EntryRows
 
 ROWS_MAX = 100
-
-
-class Persists(Struct, frozen=True):
-    """The leader's data: the number of waiting files, the ids of those being written, and recent results."""
-
-    waiting: int
-    running: Collection[int]
-    history: PersistHistory
 
 
 class FailureRow(Struct, frozen=True):

@@ -18,7 +18,7 @@ from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
 from pyalluxio.path import without_mark
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
-from pyalluxio.web.master_facts import MasterFacts
+from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views import words
 from pyalluxio.web.views.quorum import QuorumView
 

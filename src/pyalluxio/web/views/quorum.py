@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from pyalluxio.journal.status import JournalStatus, PeerStatus
 from pyalluxio.raft.messages import Role
-from pyalluxio.web.other_masters import PeerReports
+from pyalluxio.web.sources.other_masters import PeerReports
 from pyalluxio.web.views import words
 
 

@@ -25,10 +25,10 @@ from google.protobuf.message import DecodeError
 from pyalluxio.errors import AlluxioError, Unauthenticated
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import current_request
-from pyalluxio.wire.descriptor_socket import peer_user_id, receive, send
+from pyalluxio.wire.auth.sasl import ChannelRegistry, Identity
 from pyalluxio.wire.gen.grant_pb2 import DescriptorRequest, DescriptorResponse
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import ChannelRegistry, Identity
+from pyalluxio.wire.links.descriptor_socket import peer_user_id, receive, send
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.access.rights import holder_of
 from pyalluxio.worker.disk.open_blocks import BlockReader
 

@@ -1,4 +1,4 @@
-"""The check of each RPC that names a block or a place in the under storage; `wire/access.py` has checked the login.
+"""The check of each RPC that names a block or a place in the under storage, after that of the login.
 
 Rule 1: a check either raises, or leaves a request that the handlers may believe: the place of a block in the under
         storage, its length and its version, and the owner and mode of an object, are replaced by the master's.
@@ -30,11 +30,11 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.ids import file_id_of_block, sequence_number
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.grant_pb2 import Question as Kinds
-from pyalluxio.wire.handlers import Call, Handler
-from pyalluxio.wire.sasl import Identity
-from pyalluxio.wire.small_blocks import BATCH_BLOCKS_MAX
+from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.access.rights import Question, Rights
 from pyalluxio.worker.rpc.batched_reads import small_ranges
 from pyalluxio.worker.rpc.receiving import first_command
@@ -45,7 +45,7 @@ Check = Callable[[Any, Identity], Awaitable[None]]
 # Adds to an OpenLocalBlockResponse how its caller gets descriptors.
 OfferDescriptors = Callable[[Any, Call], None]
 
-# These name no file, or `wire/access.py` admits only nodes or superusers to them.
+# These name no file, or `wire/server/access.py` admits only nodes or superusers to them.
 _WITHOUT_FILE = ("AwaitCached", "ClearMetrics", "FreeWorker", "RemoveBlock", "MoveBlock", "LookUp")
 
 

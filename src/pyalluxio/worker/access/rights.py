@@ -20,10 +20,10 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Status, Unavailable, from_status
-from pyalluxio.wire import users
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.auth.grants import QUESTIONS_MAX, GrantKey, key_id_of
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import grant_pb2 as pb
-from pyalluxio.wire.grants import QUESTIONS_MAX, GrantKey, key_id_of
-from pyalluxio.wire.sasl import Identity
 
 KEPT_MAX = 20_000
 KEYS_MAX = 8  # of the latest leaders

@@ -12,8 +12,8 @@ from typing import TypeVar
 
 from pyalluxio import system_calls
 from pyalluxio.errors import AlluxioError, DataLoss, DiskFull, InvariantViolated, OutOfRange, Unavailable
-from pyalluxio.wire.checksums import Checksums, Mismatch, chunk_checksum
-from pyalluxio.wire.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer
+from pyalluxio.wire.blocks.checksums import Checksums, Mismatch, chunk_checksum
+from pyalluxio.wire.blocks.frames import TRAILER_BYTES, read_response, read_response_header, read_response_trailer
 from pyalluxio.worker.disk.disk import Disk
 
 # Up to this size, reading from the kernel's cache is faster than starting a thread.

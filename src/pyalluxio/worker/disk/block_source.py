@@ -13,7 +13,7 @@ from typing import Any
 
 from pyalluxio.errors import InvalidArgument, Unavailable
 from pyalluxio.ids import BlockId
-from pyalluxio.wire.checksums import crc32c, require_sent
+from pyalluxio.wire.blocks.checksums import crc32c, require_sent
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 
 PIECE_BYTES = 2 << 20

@@ -40,8 +40,8 @@ from typing import NamedTuple, TypeVar
 from pyalluxio.errors import ConfigurationError, InvariantViolated, Unavailable
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.ufs.local.host_mounts import file_system_type
-from pyalluxio.wire import checksums as records
-from pyalluxio.wire.checksums import Checksums, record_path, stored_checksums
+from pyalluxio.wire.blocks import checksums as records
+from pyalluxio.wire.blocks.checksums import Checksums, record_path, stored_checksums
 from pyalluxio.worker.disk import private_folder
 from pyalluxio.worker.disk.block_io import failed, write_all
 from pyalluxio.worker.disk.page_file import Pages, read_pages

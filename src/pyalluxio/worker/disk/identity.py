@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from pathlib import Path
 
-from pyalluxio.wire.own_cluster import HEADER
+from pyalluxio.wire.server.own_cluster import HEADER
 from pyalluxio.worker.disk.blocks import FORMAT, IDENTITY_FILE
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory

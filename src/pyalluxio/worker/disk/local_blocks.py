@@ -29,8 +29,8 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.wire.checksums import Checksums
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.checksums import Checksums
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_io import checksums_of, despite_full_disk
 from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk

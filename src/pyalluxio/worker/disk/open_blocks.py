@@ -9,7 +9,7 @@ from typing import Protocol
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId, SessionId
-from pyalluxio.wire.checksums import Checksums
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk.block_io import Mend, ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.blocks import BlockFiles, OpenBlock
 from pyalluxio.worker.disk.disk import Disk

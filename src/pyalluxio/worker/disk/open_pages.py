@@ -12,7 +12,7 @@ from functools import partial
 
 from pyalluxio.errors import DataLoss
 from pyalluxio.ids import BlockId
-from pyalluxio.wire.checksums import Checksums
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.disk import page_file
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.local_blocks import LocalBlocks

@@ -19,8 +19,8 @@ import struct
 from typing import NamedTuple
 
 from pyalluxio.ids import BlockId
-from pyalluxio.wire import checksums as spans
-from pyalluxio.wire.checksums import Checksums, crc32c
+from pyalluxio.wire.blocks import checksums as spans
+from pyalluxio.wire.blocks.checksums import Checksums, crc32c
 from pyalluxio.worker.disk.block_io import write_all
 
 VERSION_BYTES = 24

@@ -20,7 +20,7 @@ from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from pyalluxio.retry import Retry, RetryPolicy, is_retryable
 from pyalluxio.ufs import fingerprint
 from pyalluxio.ufs.local.nested_mounts import mounts_of
-from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
+from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_master_pb2 as blocks_pb
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb

@@ -16,7 +16,7 @@ from pyalluxio.client.file_info import WorkerAddress, WorkerInfo, worker_address
 from pyalluxio.client.policy import READ_POLICY
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound
 from pyalluxio.ids import file_id_of_block
-from pyalluxio.wire.channel import Channel, ChannelOptions
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.wire.methods import method

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, Unavailable
-from pyalluxio.wire.channel import Channel, ChannelOptions, Stream
+from pyalluxio.wire.client.channel import Channel, ChannelOptions, Stream
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.methods import Method, method
 

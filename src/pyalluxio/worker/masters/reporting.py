@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
-from pyalluxio.wire.channel import ChannelOptions
+from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.free_orders import FreeOrders

@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 from pyalluxio.client.ownership import ranked
 from pyalluxio.errors import AlluxioError
 from pyalluxio.ids import BlockId
+from pyalluxio.wire.blocks.small_blocks import WORKER
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.small_blocks import WORKER
 from pyalluxio.worker.store import BlockStore, Role
 from pyalluxio.worker.store.heat import Heat
 

@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
-from pyalluxio.wire.frames import varint
+from pyalluxio.wire.blocks.frames import varint
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, BATCH_BYTES_MAX
 from pyalluxio.wire.gen import small_block_pb2
-from pyalluxio.wire.small_blocks import BATCH_BLOCKS_MAX, BATCH_BYTES_MAX
 from pyalluxio.wire.status import describe
 
 _FIELD_1 = b"\x0a"  # with a length

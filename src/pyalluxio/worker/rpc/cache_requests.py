@@ -37,8 +37,8 @@ from pyalluxio.errors import (
 )
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import count_for, current_user
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.checksums import Checksums, crc32c, require_sent
+from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters

@@ -8,7 +8,7 @@ from typing import Any
 
 from pyalluxio.client.copy_process import CopyProcess
 from pyalluxio.errors import ResourceExhausted
-from pyalluxio.wire.handlers import Call
+from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "pyalluxio.copy.CopyService"
 # Masters send two at a time.

@@ -25,9 +25,9 @@ from pyalluxio.client.read.coverage import Ranges
 from pyalluxio.errors import AlluxioError, InvalidArgument
 from pyalluxio.ids import BlockId
 from pyalluxio.retry import now_s
-from pyalluxio.wire.frames import data_and_checksum
+from pyalluxio.wire.blocks.frames import data_and_checksum
+from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import small_block_pb2
-from pyalluxio.wire.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, BATCH_BLOCKS_MAX
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc.sending import CHUNK_BYTES_DEFAULT, Source
 from pyalluxio.worker.rpc.stream_calls import check_block_id

@@ -9,9 +9,9 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, InvalidArgument, PermissionDenied
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs.attributes import as_xattr
+from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.gen.first_read_pb2 import AwaitCachedResponse, LookUpResponse
-from pyalluxio.wire.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock

@@ -22,8 +22,8 @@ from weakref import WeakValueDictionary
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, DataLoss, Status, Unavailable
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
-from pyalluxio.wire.channel import Channel, ChannelOptions
-from pyalluxio.wire.checksums import NO_GOOD_COPY, PIECE_BYTES, Checksums
+from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY, PIECE_BYTES, Checksums
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters

@@ -35,7 +35,7 @@ from pyalluxio.obs.request_id import current_user
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.version_pb2 import GetServiceVersionPRequest
 from pyalluxio.wire.methods import method
-from pyalluxio.wire.version_service import SERVICE as VERSIONS
+from pyalluxio.wire.server.version_service import SERVICE as VERSIONS
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc.sending import CHUNK_BYTES_DEFAULT, Source
 from pyalluxio.worker.rpc.stream_calls import SERVICE

@@ -17,8 +17,8 @@ from typing import Any, Protocol, runtime_checkable
 from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
-from pyalluxio.wire.checksums import crc32c, require_sent
-from pyalluxio.wire.frames import data_of_write_request
+from pyalluxio.wire.blocks.checksums import crc32c, require_sent
+from pyalluxio.wire.blocks.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.rpc.stream_calls import for_stream
 

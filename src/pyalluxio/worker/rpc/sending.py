@@ -18,10 +18,10 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol
 
 from pyalluxio.errors import AlluxioError, InvalidArgument
-from pyalluxio.wire.checksums import crc32c
-from pyalluxio.wire.frames import data_and_checksum
+from pyalluxio.wire.blocks.checksums import crc32c
+from pyalluxio.wire.blocks.frames import data_and_checksum
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.block_io import ReadFile, response_with
 from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 

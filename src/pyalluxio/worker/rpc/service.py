@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pyalluxio.ids import BlockId
-from pyalluxio.wire import small_blocks
+from pyalluxio.wire.blocks import small_blocks
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import BlockCounts, LocalBlocks

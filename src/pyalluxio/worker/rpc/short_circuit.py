@@ -13,7 +13,7 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvalidArgument, ResourceExhausted
 from pyalluxio.ids import BlockId, SessionId
 from pyalluxio.obs.request_id import current_user
-from pyalluxio.wire.checksums import Checksums
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable

@@ -14,10 +14,10 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, Unavailable
-from pyalluxio.wire.checksums import Checksums
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.handlers import Call, Handler
 from pyalluxio.wire.methods import Method, method
+from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block

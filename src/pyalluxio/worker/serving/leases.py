@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.worker.disk.block_io import Mend, ReadFile
 from pyalluxio.worker.rpc.sending import FileRange
 from pyalluxio.worker.serving.link import Exchange

@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 
 from pyalluxio.errors import InvariantViolated, Status
 from pyalluxio.obs.request_id import current_request
-from pyalluxio.wire.call_shares import CallShares
-from pyalluxio.wire.checksums import Checksums
-from pyalluxio.wire.dispatcher import Dispatcher, not_served
+from pyalluxio.wire.auth.sasl import ChannelRegistry
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.wire.handlers import Call, Handler
-from pyalluxio.wire.sasl import ChannelRegistry
+from pyalluxio.wire.server.call_shares import CallShares
+from pyalluxio.wire.server.dispatcher import Dispatcher, not_served
+from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.access.guard import Guard
 from pyalluxio.worker.disk.block_io import CACHED_BYTES_MAX, failed
 from pyalluxio.worker.disk.disk import Disk

@@ -20,7 +20,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, Status, Unavailable, from_status
-from pyalluxio.wire.link_frames import Frame, FrameReader, Framing
+from pyalluxio.wire.links.link_frames import Frame, FrameReader, Framing
 
 # The length of the payload, the number of the exchange, and one of the following kinds.
 FRAMING = Framing("<IQB")

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 
 from pyalluxio.errors import AlluxioError, Unavailable
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import ANONYMOUS, NAME_LENGTH_MAX, ChannelRegistry, Identity
+from pyalluxio.wire.auth.sasl import ANONYMOUS, NAME_LENGTH_MAX, ChannelRegistry, Identity
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.serving.messages import opening, packed, unpacked

@@ -19,8 +19,8 @@ import marshal
 from typing import Any, NamedTuple
 
 from pyalluxio.obs.request_id import HEADER
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import Identity
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.server.handlers import Call
 
 READ, PART, WRITE, UPKEEP = "read", "part", "write", "upkeep"
 LOGIN, WHO, MEND = "login", "who", "mend"

@@ -18,9 +18,9 @@ from contextlib import suppress
 from typing import Any
 
 from pyalluxio.obs.request_id import Named, current_id, current_request
-from pyalluxio.wire.call_times import CallTimes
-from pyalluxio.wire.handlers import Call
-from pyalluxio.wire.sasl import ANONYMOUS
+from pyalluxio.wire.auth.sasl import ANONYMOUS
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.serving import messages
 from pyalluxio.worker.serving.link import Exchange, Link

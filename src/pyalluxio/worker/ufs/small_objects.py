@@ -25,7 +25,7 @@ from pyalluxio.errors import AlluxioError, BlockAlreadyExists, BlockDoesNotExist
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Fetched
-from pyalluxio.wire.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.disk.local_blocks import LocalBlocks

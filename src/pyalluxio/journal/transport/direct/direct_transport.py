@@ -30,7 +30,7 @@ from pyalluxio.journal.transport.grpc_transport import GrpcTransport
 from pyalluxio.journal.transport.interface import Receiver
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Message, Peer, PeerId
-from pyalluxio.wire.encryption import RECORD_BYTES
+from pyalluxio.wire.links.encryption import RECORD_BYTES
 
 log = logging.getLogger(__name__)
 

@@ -29,10 +29,10 @@ from pyalluxio.journal.transport.direct.append_codec import VERSION
 from pyalluxio.journal.transport.direct.links import FRAMING, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
-from pyalluxio.wire.callers import auth_context_of
-from pyalluxio.wire.free_port import must_choose_again
-from pyalluxio.wire.http2.listening import listening_socket, peer_name
-from pyalluxio.wire.tls import Tls, client_context, server_context
+from pyalluxio.wire.auth.callers import auth_context_of
+from pyalluxio.wire.auth.tls import Tls, client_context, server_context
+from pyalluxio.wire.server.free_port import must_choose_again
+from pyalluxio.wire.server.http2.listening import listening_socket, peer_name
 
 log = logging.getLogger(__name__)
 

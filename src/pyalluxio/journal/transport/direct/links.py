@@ -24,7 +24,7 @@ from pyalluxio.ids import Term
 from pyalluxio.journal.transport.direct import append_codec
 from pyalluxio.raft.messages import AppendReply, AppendRequest, Message, PeerId
 from pyalluxio.retry import RetryPolicy
-from pyalluxio.wire.link_frames import FrameReader, Framing
+from pyalluxio.wire.links.link_frames import FrameReader, Framing
 
 FRAMING: Final = Framing(">I")
 LIMIT_PROPERTY: Final = "alluxio.master.embedded.journal.transport.max.inbound.message.size"

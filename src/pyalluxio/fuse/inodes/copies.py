@@ -1,0 +1,80 @@
+"""The local copies of files that the supervisor keeps open, so that they outlive the mount's process.
+
+A copy is kept for a file that is deleted while it is open, for one whose close has succeeded before its commit, and for
+all drafts during an upgrade. It ends before the next change of the content. The log of `continuation` says which copies
+are valid; the supervisor only has their descriptors.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from itertools import count
+
+from msgspec import Struct
+
+from pyalluxio.fuse.inodes.nodes import Node, Nodes
+
+log = logging.getLogger(__name__)
+
+
+class Copy(Struct, array_like=True, gc=False):
+    """What a draft needs besides its bytes; the fields are named after those of `Draft`.
+
+    upload_id  the file that its commit would complete
+    number     by which the supervisor knows it
+    """
+
+    length: int
+    upload_id: int | None
+    is_new: bool
+    is_copy: bool
+    appended_from: int | None
+    is_sized_ahead: bool
+    is_closed_in_doubt: bool
+    number: int = 0
+
+
+class Copies:
+    """The kept copies of one mount, by node id.
+
+    send  gives the supervisor a number and its descriptor, or None to close it; returns whether it could
+    save  logs the nodes that have changed
+    """
+
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
+        self._numbers = count(1)
+        self.kept: dict[int, Copy] = {}
+        self.send: Callable[[int, int | None], bool] = lambda _number, _descriptor: False
+        self.save: Callable[[], None] = lambda: None
+
+    def continue_ids(self, after: int) -> None:
+        """Give new copies numbers above one up to which earlier processes have used them."""
+        self._numbers = count(after + 1)
+
+    def keep(self, node: Node, copy: Copy, as_file: Callable[[], AbstractContextManager[int]]) -> bool:
+        """Keep a node's content, or update the facts of the copy that it has; return whether it is kept."""
+        if node.id in self.kept:
+            copy.number = self.kept[node.id].number
+        else:
+            copy.number = next(self._numbers)
+            try:
+                with as_file() as descriptor:
+                    if not self.send(copy.number, descriptor):
+                        return False
+            except OSError as error:
+                log.warning('"%s" would not survive the end of this process: %s', node.name, error)
+                return False
+        self.kept[node.id] = copy
+        self._nodes.unsaved.add(node)
+        self.save()
+        return True
+
+    def drop(self, node: Node) -> None:
+        """End a node's copy, if it has one."""
+        if (copy := self.kept.pop(node.id, None)) is not None:
+            self._nodes.unsaved.add(node)
+            self.save()
+            self.send(copy.number, None)

@@ -1,0 +1,90 @@
+"""Read-ahead for lookups: one page of a listing answers those of a program that goes through a directory in order.
+
+A listing gives the kernel the attributes of its entries. But `os.walk`, `rsync` and `tar` read a whole directory before
+they look at its first file. In a large one, those attributes have expired by then, or the kernel has forgotten them.
+
+Rule 1: only a directory that was listed through this mount is read ahead, and only after RUN_MIN lookups with rising
+        names, which a shuffled reader practically never makes.
+Rule 2: a page is twice as long as the part of the last one that was used. If hardly any was, the run starts again.
+Rule 3: a page only saves calls. It answers each name at most once, never says that a name is missing, and is void after
+        its age or any change by this process.
+
+Reads no clock.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.read.listed_files import ListedFiles, Moment
+from pyalluxio.fuse.inodes.nodes import Node
+
+RUN_MIN = 8
+PAGE_ENTRIES_MIN, PAGE_ENTRIES_MAX = 16, 1000
+# A call costs about as much as ten entries of a page, and so a page pays if at least this share of it is used.
+USED_SHARE_MIN = 1 / 8
+DIRECTORIES_MAX = 16
+# Also under longer timeouts: the kernel repeats a lookup before an exclusive creation, and expects a fresh answer.
+AGE_MAX_S = 5.0
+
+
+class Run:
+    """The latest lookups with rising names in one directory, and the page that was requested for the next ones."""
+
+    def __init__(self) -> None:
+        self.last_name = ""
+        self.length = 0
+        self.asked = Moment(0.0, 0)
+        self.page: dict[str, FileInfo] = {}
+        self.page_entries = self.used_entries = 0
+
+    def take_page(self, page: list[FileInfo], asked: Moment) -> None:
+        """Replace the page."""
+        self.page = {status.name: status for status in page}
+        self.asked, self.page_entries, self.used_entries = asked, len(page), 0
+        if not page:  # the directory ends here
+            self.length = 0
+
+
+class LookupsAhead:
+    """The runs of one mount. With a `timeout_s` of 0, nothing is read ahead."""
+
+    def __init__(self, timeout_s: float) -> None:
+        self._age_s = min(timeout_s, AGE_MAX_S)
+        self._runs: OrderedDict[int, Run] = OrderedDict()  # by node id, the latest last
+
+    def follow(self, directory: Node, name: str) -> Run | None:
+        """Note a lookup; return its run if that is long enough."""
+        if not (self._age_s and directory.was_listed):
+            return None
+        run = self._runs.pop(directory.id, None)
+        if run is None or name <= run.last_name:
+            run = Run()
+        run.last_name, run.length = name, run.length + 1
+        self._runs[directory.id] = run
+        if len(self._runs) > DIRECTORIES_MAX:
+            self._runs.popitem(last=False)
+        return run if run.length >= RUN_MIN else None
+
+    def answer(self, run: Run, directory: Node, now_s: float) -> FileInfo | None:
+        """Return the status for the latest lookup of a run, if its page has one that may be used."""
+        asked_s, change = run.asked
+        if (
+            now_s - asked_s >= self._age_s
+            or directory.changed_s > asked_s
+            or ListedFiles.moment(now_s).change != change
+        ):
+            return None
+        status = run.page.pop(run.last_name, None)
+        if status is None or status.is_volatile:
+            return None
+        run.used_entries += 1
+        return status
+
+    def entries_to_request(self, run: Run) -> int:
+        """Return how many entries should be listed after a lookup that the page has not answered; 0 for none."""
+        if run.used_entries < run.page_entries * USED_SHARE_MIN:
+            run.take_page([], run.asked)
+            return 0
+        return min(max(2 * run.used_entries, PAGE_ENTRIES_MIN), PAGE_ENTRIES_MAX)

@@ -1,0 +1,206 @@
+"""The files and directories that the kernel knows, by node id. No I/O; the caller passes the time.
+
+Rule 1: a node is one version of a file. If another client replaces the file, its path gets a new node, and with it a
+        new page cache. The old node is detached, so the two versions can never be mixed.
+Rule 2: changes through this mount keep the node, since the kernel's cache has seen them.
+Rule 3: a status counts only if it was requested after the node's last change, and not while the node has changes
+        that the cluster lacks.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from itertools import count, islice
+
+from pyalluxio import path as paths
+from pyalluxio.fuse.inodes.attributes import Attributes, inode_number
+from pyalluxio.fuse.kernel.protocol import ROOT_ID
+from pyalluxio.fuse.kernel.refusals import stale
+
+
+class Node:
+    """A file, directory or link.
+
+    known_s     when `attributes` were requested or changed
+    changed_s   when this mount last changed the directory's entries, or found one of them outdated
+    opened_s    when the master last allowed to open the file for reading, or a file in the directory
+    is_dirty    `attributes` describe a draft that the cluster does not have yet
+    is_deleted  it was unlinked or replaced through this mount
+    last_parent the directory that it is in, or was in before it was detached
+    was_listed  a program has read the directory
+    """
+
+    __slots__ = (
+        *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
+        *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed"),
+    )
+
+    def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
+        self._unsaved = unsaved
+        self.id = node_id
+        self.inode = inode_number(attributes.file_id)
+        self.attributes = attributes
+        self.known_s = known_s
+        self.changed_s = 0.0
+        self.opened_s = -math.inf
+        self.parent: Node | None = None
+        self.last_parent: Node | None = None
+        self.name = ""
+        self.children: dict[str, Node] = {}
+        self._lookups = 0
+        self.handles = 0
+        self._is_dirty = False
+        self.is_deleted = self.was_listed = False
+
+    @property
+    def lookups(self) -> int:
+        """How often the kernel has got this node, less what it has forgotten."""
+        return self._lookups
+
+    @lookups.setter
+    def lookups(self, lookups: int) -> None:
+        if lookups != self._lookups:
+            self._lookups = lookups
+            self._unsaved.add(self)
+
+    @property
+    def is_dirty(self) -> bool:
+        return self._is_dirty
+
+    @is_dirty.setter
+    def is_dirty(self, is_dirty: bool) -> None:
+        if is_dirty != self._is_dirty:
+            self._is_dirty = is_dirty
+            self._unsaved.add(self)
+
+    def upwards(self) -> Iterator[Node]:
+        """Yield this node and its ancestors."""
+        node: Node | None = self
+        while node is not None:
+            yield node
+            node = node.parent
+
+
+class Nodes:
+    """All nodes of one mount, oldest first. A node stays until the kernel has forgotten and closed it.
+
+    unsaved  the nodes that have changed in a way that the mount's next process has to know; see `continuation`
+    """
+
+    def __init__(self, root_path: str, root: Attributes, now_s: float) -> None:
+        self.unsaved: set[Node] = set()
+        self.root = Node(ROOT_ID, root, now_s, self.unsaved)
+        self._root_path = root_path
+        self._by_id = {ROOT_ID: self.root}
+        self._ids = count(ROOT_ID + 1)
+
+    def __len__(self) -> int:
+        return len(self._by_id)
+
+    def __contains__(self, node_id: int) -> bool:
+        return node_id in self._by_id
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(self._by_id.values())
+
+    def __getitem__(self, node_id: int) -> Node:
+        try:
+            return self._by_id[node_id]
+        except KeyError:
+            raise stale() from None
+
+    def find_path(self, node: Node) -> str | None:
+        """Return a node's path in the cluster; None if it or an ancestor is detached."""
+        names = []
+        while node.parent is not None:
+            names.append(node.name)
+            node = node.parent
+        if node is not self.root:
+            return None
+        return paths.join(self._root_path, "/".join(reversed(names))) if names else self._root_path
+
+    def path(self, node: Node) -> str:
+        """Return a node's path in the cluster. Raises ESTALE if it has none."""
+        path = self.find_path(node)
+        if path is None:
+            raise stale()
+        return path
+
+    def last_path(self, node: Node) -> str:
+        """Return the path that a node has, or had before it was detached. Raises ESTALE if its directory has none."""
+        return self._root_path if node.last_parent is None else paths.join(self.path(node.last_parent), node.name)
+
+    def successor(self, node: Node, attributes: Attributes, known_s: float) -> Node:
+        """Return a node for the file that has taken a detached node's path. No lookup leads to it."""
+        successor = Node(next(self._ids), attributes, known_s, self.unsaved)
+        successor.parent, successor.name = node.last_parent, node.name
+        return successor
+
+    def learn(self, parent: Node, name: str, found: Attributes | None, asked_s: float) -> Node | None:
+        """Take in what the master had at a name, None for nothing; return the node that the name has now."""
+        node = parent.children.get(name)
+        if node is not None and self.update(node, found, asked_s):
+            return node
+        return None if found is None else self.add(parent, name, found, asked_s)
+
+    def update(self, node: Node, found: Attributes | None, asked_s: float) -> bool:
+        """Take in what the master had at a node's path; return False if that was another file, or none."""
+        if node.is_dirty or asked_s < node.known_s:
+            return True
+        if found is None or not node.attributes.is_same_file(found):
+            if node.parent is not None:  # an earlier page of a listing would bring the old version back
+                node.parent.changed_s = max(node.parent.changed_s, asked_s)
+            self.detach(node)
+            return False
+        if found.file_id != node.attributes.file_id:
+            self.unsaved.add(node)
+        node.attributes, node.known_s = found, asked_s
+        return True
+
+    def add(self, parent: Node, name: str, attributes: Attributes, known_s: float) -> Node:
+        """Return a new node at a name, in place of the one that was there."""
+        node = self.restore(next(self._ids), attributes, known_s)
+        self.move(node, parent, name)
+        return node
+
+    def restore(self, node_id: int, attributes: Attributes, known_s: float) -> Node:
+        """Return a new node with this id, and without a name."""
+        node = self._by_id[node_id] = Node(node_id, attributes, known_s, self.unsaved)
+        return node
+
+    def continue_ids(self, after: int) -> None:
+        """Give new nodes ids above a number, up to which earlier processes have used them."""
+        self._ids = count(after + ROOT_ID + 1)
+
+    def move(self, node: Node, parent: Node, name: str) -> None:
+        """Give a node another name, in place of the node that had it."""
+        self.detach(node)
+        if name in parent.children:
+            self.detach(parent.children[name])
+        node.parent, node.last_parent, node.name = parent, parent, name
+        parent.children[name] = node
+
+    def detach(self, node: Node) -> None:
+        """Remove a node's name."""
+        if node.parent is not None and node.parent.children.get(node.name) is node:
+            del node.parent.children[node.name]
+        node.parent = None
+        self.unsaved.add(node)
+
+    def forget(self, node_id: int, lookups: int) -> None:
+        """Subtract lookups that the kernel has dropped, and drop the node if nothing refers to it any more."""
+        node = self._by_id.get(node_id)
+        if node is None or node is self.root:
+            return
+        node.lookups -= lookups
+        if node.lookups <= 0 and not node.handles:
+            self.detach(node)
+            del self._by_id[node_id]
+
+    def take_oldest(self, number: int) -> list[int]:
+        """Return the ids of the oldest nodes, which count as the newest from now on."""
+        ids = list(islice(self._by_id, number))
+        for node_id in ids:
+            self._by_id[node_id] = self._by_id.pop(node_id)
+        return ids

@@ -1,0 +1,77 @@
+"""Keeps paths valid while they are used: the kernel names nodes, but the cluster is called with their paths.
+
+An operation that removes or moves a node waits for the operations at and below it, and new ones wait for it.
+Operations elsewhere are not delayed. Every wait ends with the deadline of the calls that it waits for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+
+from pyalluxio.fuse.inodes.nodes import Node
+
+
+class PathGate:
+    """A task must not enter twice: it would wait for a move that waits for it."""
+
+    def __init__(self) -> None:
+        self._used: list[Node] = []
+        self._moving: list[Node] = []
+        self._changed = asyncio.Event()
+
+    def using(self, *nodes: Node) -> _Use:
+        """Return a context in which the nodes keep their paths."""
+        return _Use(self, nodes)
+
+    @contextlib.asynccontextmanager
+    async def moving(self, *names: tuple[Node, str]) -> AsyncIterator[None]:
+        """Keep the paths of directories, and have the nodes at these names in them, and all below, to oneself."""
+        async with self.using(*(parent for parent, _ in names)):
+            claimed: list[Node] = []
+            try:
+                while True:
+                    # A lookup that was running may have put another node at a name.
+                    found = [parent.children[name] for parent, name in names if name in parent.children]
+                    new = [node for node in found if node not in claimed]
+                    claimed += new
+                    self._moving += new
+                    if not any(above in claimed for node in self._used for above in node.upwards()):
+                        break
+                    await self._changed.wait()
+                yield
+            finally:
+                for node in claimed:
+                    self._moving.remove(node)
+                self._wake()
+
+    async def _enter(self, nodes: tuple[Node, ...]) -> None:
+        while self._moving and any(above in self._moving for node in nodes for above in node.upwards()):
+            await self._changed.wait()
+        self._used += nodes
+
+    def _leave(self, nodes: tuple[Node, ...]) -> None:
+        for node in nodes:
+            self._used.remove(node)
+        if self._moving:
+            self._wake()
+
+    def _wake(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+
+class _Use:
+    """A class instead of a generator, because nearly every request makes one."""
+
+    __slots__ = ("_gate", "_nodes")
+
+    def __init__(self, gate: PathGate, nodes: tuple[Node, ...]) -> None:
+        self._gate, self._nodes = gate, nodes
+
+    async def __aenter__(self) -> None:
+        await self._gate._enter(self._nodes)
+
+    async def __aexit__(self, *_: object) -> None:
+        self._gate._leave(self._nodes)

@@ -1,0 +1,204 @@
+"""The mounted part of the namespace: the nodes, the client that keeps them current, and how they look to the kernel."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import stat
+from time import monotonic, time
+
+from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.masters.connection import login_user
+from pyalluxio.client.read.listed_files import ListedFiles
+from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
+from pyalluxio.fuse.inodes import owners
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.copies import Copies
+from pyalluxio.fuse.inodes.kept_statuses import KeptStatuses
+from pyalluxio.fuse.inodes.links import Links, is_unclear
+from pyalluxio.fuse.inodes.local_users import ACTING, ClusterUser
+from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead, Run
+from pyalluxio.fuse.inodes.nodes import Node, Nodes
+from pyalluxio.fuse.inodes.path_gate import PathGate
+from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
+from pyalluxio.fuse.kernel.refusals import Refused, stale
+
+# A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
+# files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
+EXPECTED_READS = 32
+# For large files. The kernel reads ahead for a program that goes on, so a larger buffer would only fetch more.
+READ_BUFFER_BYTES = 32 << 10
+# `git clone` of a local folder fails unless a link that it has just made has the inode number of its source. Later on
+# that number would mislead programs, since a link is a copy.
+SHARED_INODE_S = 2.0
+
+
+class Tree:
+    """What all operations share. Methods that call the master expect their caller to be inside the gate."""
+
+    def __init__(
+        self, fs: AsyncFileSystem, root: FileInfo, options: MountOptions, source: str = "", user: str = ""
+    ) -> None:
+        """source  the path or URI of `root` as the user has named it
+        user    of `fs`, if that is not the name with which it logs in
+        """
+        self.own = ClusterUser(user or login_user(fs.configuration), fs)
+        self.options = options
+        self.source = source or root.path
+        self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
+        self.copies = Copies(self.nodes)
+        self.statuses = KeptStatuses(options.open_timeout, self.own.name)
+        self._ahead = LookupsAhead(min(options.attr_timeout, options.entry_timeout))
+        self.gate = PathGate()
+        self.links = Links(lambda: self.fs, root.path)
+        self.device: str | None = None  # as in the table of mounts, once it is mounted
+        self.users = owners.users(self.own.name, options.uid)
+        self.groups = owners.groups(options.gid)
+        self._expected_reads = 0
+        self._shared_inodes: dict[Node, int] = {}
+        if options.cluster_permissions:
+            self.show_as_owner(os.geteuid(), os.getegid())
+
+    def show_as_owner(self, uid: int, gid: int) -> None:
+        """Show all files with these ids, unless options fix them. Some steps of `cp -p` and git need their owner."""
+        if self.options.uid is None:
+            self.users.fix(uid)
+        if self.options.gid is None:
+            self.groups.fix(gid)
+
+    @property
+    def acting(self) -> ClusterUser:
+        """The user for whom the current task works; see `local_users`."""
+        return ACTING.get() or self.own
+
+    @property
+    def fs(self) -> AsyncFileSystem:
+        """The client of that user."""
+        return (ACTING.get() or self.own).fs
+
+    def note_open(self, status: FileInfo) -> None:
+        """Note that a program has opened a file for reading."""
+        if _is_cold(status):
+            self._expected_reads = EXPECTED_READS
+
+    def note_link(self, node: Node, source: Node) -> None:
+        """Note that a file was just made by link(2)."""
+        self._shared_inodes[node] = self.stat(source).inode
+        asyncio.get_running_loop().call_later(SHARED_INODE_S, self._shared_inodes.pop, node)
+
+    def path_in(self, parent: Node, name: str) -> str:
+        """Return the path of a name in a directory."""
+        return paths.join(self.nodes.path(parent), name)
+
+    async def status(self, path: str, *, confirm_absence: bool = False, will_read: bool = False) -> FileInfo | None:
+        """Return the master's status of a path; None if it does not exist."""
+        try:
+            status = await self.fs.get_status(path, confirm_absence=confirm_absence, will_read=will_read)
+        except (NotFound, NotDirectory):
+            return None
+        return await self.links.cleared(status) if is_unclear(status) else status
+
+    async def look_up(self, parent: Node, name: str, *, confirm_absence: bool = False) -> Node | None:
+        """Return the node that a name has now, after asking the master for it or for a page of its directory."""
+        asked_s, known = monotonic(), parent.children.get(name)
+        # The kernel asks for a name that has not expired only if it needs a fresh answer.
+        is_forced = confirm_absence or (known is not None and asked_s - known.known_s < self.options.entry_timeout / 2)
+        run = None if is_forced else self._ahead.follow(parent, name)
+        listed = None if run is None else self._ahead.answer(run, parent, asked_s)
+        if run is not None and listed is not None and not is_unclear(listed):
+            return self._learn(parent, name, listed, run.asked.at_s)
+        will_read = self._expected_reads > 0
+        status = await self.status(self.path_in(parent, name), confirm_absence=confirm_absence, will_read=will_read)
+        if status is not None and _is_cold(status):
+            self._expected_reads = max(0, self._expected_reads - 1)
+        if run is not None and listed is None and status is not None and not status.is_volatile:
+            await self._read_ahead(run, parent, name)
+        return self._learn(parent, name, status, asked_s)
+
+    def _learn(self, parent: Node, name: str, status: FileInfo | None, asked_s: float) -> Node | None:
+        node = self.nodes.learn(parent, name, status and Attributes.of(status), asked_s)
+        if node is not None and status is not None:
+            self.statuses.keep(node, status, asked_s)
+        return node
+
+    async def _read_ahead(self, run: Run, parent: Node, name: str) -> None:
+        if not (count := self._ahead.entries_to_request(run)):
+            return
+        asked, path = ListedFiles.moment(monotonic()), self.nodes.path(parent)
+        try:
+            page, _, _ = await self.fs.list_status_partial(path, batch_size=count, start_after=name)
+        except AlluxioError:  # each lookup reports its own error
+            page = []
+        run.take_page([status for status in page if status.path != path], asked)
+
+    def status_to_open(self, node: Node) -> FileInfo | None:
+        """Return the status with which a file may be opened for reading; None if the master has to be asked."""
+        timeout_s = self.statuses.timeout_s
+        if not timeout_s or (path := self.nodes.find_path(node)) is None:
+            return None
+        settings = self.fs.context.settings_at(path)
+        if settings.sync_interval_ms >= 0:
+            timeout_s = min(timeout_s, settings.sync_interval_ms / 1000)
+        records_access = settings.update_access_time and "noatime" not in self.options.kernel_flags
+        read_since_ms = time() * 1000 - settings.access_precision_ms if records_access else 0
+        return self.statuses.find(node, path, monotonic() - timeout_s, read_since_ms)
+
+    async def refresh(self, node: Node) -> None:
+        """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
+        asked_s, path = monotonic(), self.nodes.path(node)
+        status = await self.status(path)
+        if not self.nodes.update(node, status and Attributes.of(status), asked_s):
+            if node is self.nodes.root:
+                raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")
+            raise stale()
+        if status is not None:
+            self.statuses.keep(node, status, asked_s)
+
+    async def make_current(self, node: Node) -> None:
+        """Refresh a node's attributes if they have expired. An open file keeps those of the version that was opened."""
+        if node.is_dirty or self.valid_s(node) > 0:
+            return
+        try:
+            await self.refresh(node)
+        except Refused:
+            if not node.handles and not node.is_deleted:
+                raise
+
+    def valid_s(self, node: Node) -> float:
+        """Return how much longer a node's attributes may be used; 0 or less once they have expired."""
+        if node.is_dirty:
+            return self.options.attr_timeout
+        if not node.attributes.is_complete or node.changed_s > node.known_s or node in self._shared_inodes:
+            return 0.0
+        return node.known_s + self.options.attr_timeout - monotonic()
+
+    def stat(self, node: Node) -> Stat:
+        """Return what stat(2) shows for a node."""
+        facts = node.attributes
+        return Stat(
+            self._shared_inodes.get(node, node.inode),
+            facts.size_bytes,
+            self.options.shown_mode(facts.full_mode),
+            0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
+            self.users.id_of(facts.owner),
+            self.groups.id_of(facts.group),
+            facts.accessed_ms * 1_000_000,
+            facts.modified_ns,
+            facts.modified_ms * 1_000_000,
+            self._buffer_bytes(facts),
+        )
+
+    def _buffer_bytes(self, facts: Attributes) -> int:
+        """Return st_blksize. Python reads that much after every seek, and writes in pieces of that size."""
+        if facts.kind != stat.S_IFREG:
+            return 4096
+        is_large = facts.is_complete and facts.size_bytes > TRANSFER_BYTES_MAX
+        return READ_BUFFER_BYTES if is_large and not self.options.direct_io else TRANSFER_BYTES_MAX
+
+
+def _is_cold(status: FileInfo) -> bool:
+    return bool(status.blocks) and not status.blocks[0].locations

@@ -1,0 +1,1 @@
+"""The operations on names, open files, attributes, directories and locks."""

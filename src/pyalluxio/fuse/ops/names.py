@@ -1,0 +1,266 @@
+"""Operations on names: looking up, creating, linking, deleting and renaming."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import copy
+import errno
+import logging
+import math
+import os
+import stat
+from time import monotonic
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.client.write.whole_file import write_whole
+from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
+from pyalluxio.fuse.inodes import links
+from pyalluxio.fuse.inodes.attributes import MTIME, SYMLINK, Attributes
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import callers
+from pyalluxio.fuse.kernel.protocol import NAME_BYTES_MAX, Request
+from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.ops.files import Files
+from pyalluxio.fuse.write import changes
+from pyalluxio.obs.log import once
+
+log = logging.getLogger(__name__)
+
+PROC_WAIT_S = 0.2  # for /proc to say what a thread is doing
+CREATING_S = 1.0  # after a creation, further ones are expected for so long
+
+
+def existing_name(raw: bytes) -> str:
+    """Return a name from the kernel as text. Raises ENOENT if the cluster cannot have it."""
+    _require_one_name(raw)
+    if len(raw) > NAME_BYTES_MAX:
+        raise Refused(errno.ENAMETOOLONG)
+    try:
+        name = raw.decode()
+    except UnicodeDecodeError:
+        raise Refused(errno.ENOENT) from None
+    if paths.problem_of_new_name(name):
+        raise Refused(errno.ENOENT)
+    return name
+
+
+def new_name(raw: bytes) -> str:
+    """Return a name to create as text. Raises EILSEQ if it is not UTF-8, and EINVAL if the cluster refuses it."""
+    _require_one_name(raw)
+    try:
+        problem = paths.problem_of_new_name(raw.decode())
+    except UnicodeDecodeError:
+        raise Refused(errno.EILSEQ, f"The name {raw!r} is not UTF-8. Choose another name.") from None
+    if problem:
+        raise Refused(errno.EINVAL, f'"{raw.decode()}" cannot be created: in Alluxio {problem}. Choose another name.')
+    if len(raw) > paths.NAME_BYTES_MAX:
+        raise Refused(errno.ENAMETOOLONG)
+    return raw.decode()
+
+
+def _require_one_name(raw: bytes) -> None:
+    """Refuse what would make a path to another directory, even one outside the mount."""
+    if raw in (b"", b".", b"..") or b"/" in raw:
+        raise Refused(errno.EINVAL)
+
+
+class Names:
+    """The kernel has checked the types of the files, and holds the lock of a directory that is changed."""
+
+    def __init__(self, tree: Tree, files: Files) -> None:
+        self._tree = tree
+        self._files = files
+        self._created_s = -math.inf
+
+    async def look_up(self, parent: Node, name: str, pid: int) -> Node | None:
+        """Return the node of a name for the thread `pid`; None if it does not exist."""
+        async with self._tree.gate.using(parent.children.get(name, parent)):
+            node = parent.children.get(name)
+            if node is not None and node.is_dirty:
+                if self._tree.options.impersonate:  # the master checks whether this user may enter the folder
+                    await self._tree.fs.check_access(self._tree.nodes.path(parent), "--x")
+                return node
+            node = await self._tree.look_up(parent, name)
+            if node is None and await self._is_for_open(pid):
+                return await self._tree.look_up(parent, name, confirm_absence=True)
+        return node
+
+    async def _is_for_open(self, pid: int) -> bool:
+        """Return whether a lookup is that of an open, for which the bucket is asked; the kernel does not say so.
+
+        Each creation begins with the lookup of a missing name, too, and must not cost a request. If /proc does not show
+        the caller, all lookups count as those of opens unless names are being created.
+        """
+        try:
+            is_opening = await asyncio.wait_for(asyncio.to_thread(callers.is_opening, pid), PROC_WAIT_S)
+        except TimeoutError:
+            is_opening = None
+        return monotonic() > self._created_s + CREATING_S if is_opening is None else is_opening
+
+    async def create(self, parent: Node, name: str, flags: int, mode: int, caller: Request) -> tuple[Node, int]:
+        """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
+        tree = self._tree
+        async with tree.gate.using(parent):
+            try:
+                writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777)
+            except AlreadyExists:
+                if flags & os.O_EXCL:
+                    raise
+                # The kernel starts again, and opens the file with its checks.
+                raise self._files.restart_open(parent, name, caller.pid) from None
+            node = self._added(parent, name, Attributes.of(writer.status))
+            node.attributes.is_complete = True
+            handle_id = self._files.open_created(node, writer, caller.pid)
+            if self._is_for_another_user(caller):  # the commit applies it
+                node.attributes.owner, node.attributes.group = self._names_of(caller)
+            return node, handle_id
+
+    async def make_directory(self, parent: Node, name: str, mode: int, caller: Request) -> Node:
+        """Create a directory."""
+        async with self._tree.gate.using(parent):
+            await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o777)
+            node = await self._made(parent, name, caller)
+            if mode & stat.S_ISVTX:
+                wanted = copy.copy(node.attributes)
+                wanted.set_mode(mode)
+                await changes.apply(self._tree, self._tree.nodes.path(node), node.attributes, wanted)
+            return node
+
+    async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
+        """Create an empty file, or a symbolic link."""
+        xattr = {SYMLINK: link_target, **links.MARKED} if link_target else None
+        content = links.content_of(link_target) if link_target else b""
+        async with self._tree.gate.using(parent):
+            await self._tree.fs.write_bytes(self._tree.path_in(parent, name), content, mode=mode, xattr=xattr)
+            return await self._made(parent, name, caller)
+
+    async def link(self, source: Node, parent: Node, name: str, caller: Request) -> Node:
+        """Give a free name a copy of a file, which appears in one step; of two clients, only one gets the name.
+
+        The cluster has no hard links. Programs mostly make one to publish a file, and delete its first name right
+        away. A rename would be cheaper for them, but would take that name from all others.
+        """
+        tree = self._tree
+        if source.attributes.kind == stat.S_IFLNK:
+            return await self.make_file(parent, name, 0o644, caller, source.attributes.xattr[SYMLINK])
+        async with tree.gate.using(source, parent):
+            path = tree.path_in(parent, name)
+            async with self._files.copying(source, caller.pid) as fill:
+                facts = copy.copy(source.attributes)
+                xattr = {**facts.xattr, MTIME: facts.mtime_value(facts.modified_ns)}
+                wanted: dict[str, Any] = {"mode": facts.mode, "xattr": xattr, "hidden": True}
+                writer = await tree.fs.create_file(path, **wanted, length_bytes=facts.size_bytes)
+                await write_whole(tree.fs, writer, fill, **wanted)
+            stored = Attributes.of(await tree.fs.get_status(path))
+            with contextlib.suppress(Refused):  # like a new version of another user's file, it belongs to its writer
+                await changes.change_owner(tree, path, stored, facts.owner, facts.group)
+            node = self._added(parent, name, stored)
+            tree.note_link(node, source)
+            return node
+
+    async def unlink(self, parent: Node, name: str) -> None:
+        """Delete a file."""
+        tree = self._tree
+        async with tree.gate.moving((parent, name)):
+            node = parent.children.get(name)
+            async with self._files.deleting(node):
+                try:
+                    await tree.fs.delete(tree.path_in(parent, name))
+                except NotFound:
+                    if node is None or not node.is_dirty:
+                        raise
+            parent.changed_s = monotonic()
+
+    async def remove_directory(self, parent: Node, name: str) -> None:
+        """Delete an empty directory."""
+        async with self._tree.gate.moving((parent, name)):
+            await self._remove_directory(parent, name)
+
+    async def rename(self, parent: Node, name: str, new_parent: Node, new: str, *, may_replace: bool) -> None:
+        """Rename a file or directory. A file replaces another one in one step, a directory an empty one in two."""
+        tree = self._tree
+        async with tree.gate.moving((parent, name), (new_parent, new)):
+            source, target = tree.path_in(parent, name), tree.path_in(new_parent, new)
+            node = parent.children.get(name)
+            if node is None:
+                raise stale()
+            await self._files.commit_below(node)
+            try:
+                if not may_replace:
+                    await tree.fs.rename(source, target)
+                elif new in new_parent.children:
+                    await self._replace(node, new_parent, new)
+                else:
+                    try:
+                        await tree.fs.rename(source, target)
+                    except AlreadyExists:
+                        await self._replace(node, new_parent, new)
+            except InvalidArgument as error:
+                await self._refuse_other_storage(source, paths.parent(target), error)
+                raise
+            tree.nodes.move(node, new_parent, new)
+            parent.changed_s = new_parent.changed_s = monotonic()
+            node.known_s = monotonic()  # an answer about the target that is still on its way must not detach the node
+
+    async def _replace(self, node: Node, new_parent: Node, new: str) -> None:
+        tree = self._tree
+        source, target = tree.nodes.path(node), tree.path_in(new_parent, new)
+        if node.attributes.kind != stat.S_IFDIR:
+            async with self._files.deleting(new_parent.children.get(new)):
+                await tree.fs.replace(source, target)
+            return
+        existing = await tree.status(target)
+        if existing is not None:
+            if not existing.is_directory:
+                raise Refused(errno.ENOTDIR)
+            await self._refuse_other_storage(source, target, None)
+            await self._remove_directory(new_parent, new)
+        await tree.fs.rename(source, target)
+
+    async def _refuse_other_storage(self, source: str, target: str, cause: Exception | None) -> None:
+        """Raise EXDEV between two under storages, on which `mv` copies; and EBUSY for a mount point of the cluster."""
+        here, there = await self._tree.fs.get_status(source), await self._tree.fs.get_status(target)
+        if here.is_mount_point:
+            raise Refused(errno.EBUSY, f"{source} is a mount point of the cluster, and cannot be renamed.") from cause
+        if here.mount_id != there.mount_id:
+            raise Refused(errno.EXDEV) from cause
+
+    async def _remove_directory(self, parent: Node, name: str) -> None:
+        fs, path = self._tree.fs, self._tree.path_in(parent, name)
+        async with self._files.deleting(parent.children.get(name)):
+            try:
+                await fs.delete(path)
+            except FailedPrecondition as error:
+                # The status also stands for an under storage that refuses.
+                is_plain = (await fs.get_status(path)).length > 0
+                raise Refused(errno.ENOTEMPTY, "" if is_plain else str(error)) from error
+        parent.changed_s = monotonic()
+
+    def _added(self, parent: Node, name: str, attributes: Attributes) -> Node:
+        parent.changed_s = self._created_s = monotonic()
+        return self._tree.nodes.add(parent, name, attributes, monotonic())
+
+    async def _made(self, parent: Node, name: str, caller: Request) -> Node:
+        path = self._tree.path_in(parent, name)
+        attributes = Attributes.of(await self._tree.fs.get_status(path))
+        if self._is_for_another_user(caller):
+            try:
+                await changes.change_owner(self._tree, path, attributes, *self._names_of(caller))
+            except Refused:
+                once(
+                    log,
+                    logging.WARNING,
+                    "New files keep the mount's user as owner. To change that, it has to be the cluster's superuser, "
+                    "and the under storage has to know the names of the other users.",
+                )
+        return self._added(parent, name, attributes)
+
+    def _is_for_another_user(self, caller: Request) -> bool:
+        tree = self._tree
+        return caller.uid != os.geteuid() and tree.users.fixed is None and not tree.options.impersonate
+
+    def _names_of(self, caller: Request) -> tuple[str, str]:
+        return self._tree.users.name_of(caller.uid), self._tree.groups.name_of(caller.gid)

@@ -1,0 +1,1 @@
+"""Files that are being read, also while another client replaces them."""

@@ -1,0 +1,137 @@
+"""Reading one version of a file for one open descriptor.
+
+The client joins the kernel's requests into runs and reads ahead for them (`client/read/runs.py`). The kernel reads
+ahead, too, so the client's read-ahead is shortened by the kernel's.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.errors import AlluxioError, FileIncomplete, InvalidArgument, NotFound, OutOfRange
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import device
+from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.read import holds
+
+# How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
+FINDS_MAX = 3
+
+
+class Reading:
+    """Returns bytes of the node's version, or fails with ESTALE."""
+
+    def __init__(
+        self, tree: Tree, node: Node, opened: AsyncFileReader | FileInfo | None = None, *, follows: bool = False
+    ) -> None:
+        """opened   the file, or a status with which it may be opened: if the kernel has its pages, no read comes
+        follows  it goes on when the file loses its path (`holds`); a writer has to learn of that instead
+        """
+        self._follows = follows
+        self._find_count = 0
+        self._left_path: str | None = None  # the node's, when the file was found elsewhere
+        self._tree = tree
+        self._node = node
+        self._status = opened if isinstance(opened, FileInfo) else None
+        self._file: AsyncFileReader | None = None if isinstance(opened, FileInfo) else opened
+        if self._file is not None:
+            self._allow_for_kernel(self._file)
+        self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
+
+    @property
+    def status(self) -> FileInfo | None:
+        """That with which the file was opened; None if its first read will ask the master."""
+        return self._status if self._file is None else self._file.version
+
+    async def read(self, offset: int, count: int) -> bytes | memoryview:
+        """Return `count` bytes, fewer only at the end of the file."""
+        finds_left = FINDS_MAX if self._follows else 0
+        while True:
+            file_id, find_count = self._node.attributes.file_id, self._find_count
+            try:
+                return await self._read(offset, count)
+            except AlluxioError as error:
+                self._tree.statuses.drop(self._node.id)
+                if self._node.attributes.file_id != file_id:
+                    continue  # this mount has stored a new version meanwhile
+                # FileIncomplete is about its next version.
+                if find_count == self._find_count and not isinstance(error, NotFound | OutOfRange | FileIncomplete):
+                    raise
+                if not finds_left or not await self._find(find_count):
+                    raise self._replaced() from error
+                finds_left -= 1
+
+    async def close(self) -> None:
+        """Release the blocks and streams."""
+        file, self._file = self._file, None
+        if file is not None:
+            if file.has_failed_over:
+                self._tree.statuses.drop(self._node.id)
+            await file.close()
+
+    async def _read(self, offset: int, count: int) -> bytes | memoryview:
+        async with self._lock:
+            file = await self._opened()
+        status = file.version
+        try:
+            data = await file.pread_in_run(offset, count)
+        except InvalidArgument:
+            if file is self._file:
+                raise
+            raise OutOfRange(status.path) from None  # another read has found it replaced, and has closed it
+        # A reader that has returned nothing yet moves on to a new version by itself.
+        if file.version is not status and not Attributes.of(status).is_same_file(Attributes.of(file.version)):
+            await self.close()
+            raise OutOfRange(status.path)
+        return data
+
+    async def _opened(self) -> AsyncFileReader:
+        """Return the reader; a new one after this mount has renamed or rewritten the file."""
+        if (status := self._status) is not None:
+            self._status, self._file = None, await self._tree.fs.open_file(status.path, status=status, is_checked=True)
+            self._allow_for_kernel(self._file)
+        node, file = self._node, self._file
+        path = self._tree.nodes.find_path(node)
+        is_of_node = file is not None and file.version.file_id == node.attributes.file_id
+        if file is not None and is_of_node and path in (None, file.version.path, self._left_path):
+            return file
+        await self.close()
+        if path is None:
+            raise OutOfRange(node.name)
+        file = await self._tree.fs.open_file(path)
+        if not node.attributes.is_same_file(Attributes.of(file.version)):
+            await file.close()
+            raise OutOfRange(path)
+        self._file = file
+        self._allow_for_kernel(file)
+        return file
+
+    async def _find(self, find_count: int) -> bool:
+        """Continue with the file wherever it is now, unless another read has done so; return False if it is gone."""
+        async with self._lock:
+            if find_count != self._find_count:
+                return True
+            tree, node = self._tree, self._node
+            path = tree.nodes.find_path(node)
+            file = await holds.find(tree.fs, node.attributes, path or tree.path_in(tree.nodes.root, node.name))
+            if file is None:
+                return False
+            former, self._file, self._left_path = self._file, file, path
+            self._find_count += 1
+            self._allow_for_kernel(file)
+            if former is not None:
+                await former.close()
+            return True
+
+    def _allow_for_kernel(self, file: AsyncFileReader) -> None:
+        tree = self._tree
+        if tree.device is not None and not tree.options.direct_io:
+            # It requests its next window when the program enters the current one.
+            file.allow_for(2 * device.read_ahead_bytes(tree.device))
+
+    def _replaced(self) -> Refused:
+        return stale(f'"{self._node.name}" was replaced, renamed or deleted while it was open. Open it again.')

@@ -1,0 +1,1 @@
+"""Files that are being changed, until they become a new version."""

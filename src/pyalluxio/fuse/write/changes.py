@@ -1,0 +1,47 @@
+"""Changing the mode, owner, group and extended attributes of a file in the cluster."""
+
+from __future__ import annotations
+
+import errno
+import stat
+
+from pyalluxio.errors import PermissionDenied
+from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel.refusals import Refused
+
+
+async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -> None:
+    """Make the calls that turn `stored` into `wanted`, and update `stored` after each. No difference costs no call."""
+    fs = tree.fs
+    if removed := stored.xattr.keys() - wanted.xattr.keys():
+        await fs.remove_xattr(path, *removed)
+    values = {name: value for name, value in wanted.xattr.items() if stored.xattr.get(name) != value}
+    # The owner may set the time of a read-only file, which the master allows only together with the mode.
+    needs_mode = wanted.mode != stored.mode or (MTIME in values and not stored.mode & stat.S_IWUSR)
+    try:
+        if values or needs_mode:
+            await fs.set_attribute(path, xattr=values, mode=wanted.mode if needs_mode else None)
+    except PermissionDenied as error:
+        if needs_mode:
+            raise Refused(errno.EPERM, str(error)) from error
+        raise
+    stored.mode, stored.xattr = wanted.mode, wanted.xattr
+    if (wanted.owner, wanted.group) != (stored.owner, stored.group):
+        try:
+            await change_owner(tree, path, stored, wanted.owner, wanted.group)
+        except Refused:
+            pass  # a new version of another user's file belongs to its writer, as after saving by rename
+
+
+async def change_owner(tree: Tree, path: str, stored: Attributes, owner: str, group: str) -> None:
+    """Change owner and group, and update `stored`. Two calls: in one, the owner would have to be in the group."""
+    try:
+        if group != stored.group:
+            await tree.fs.set_attribute(path, group=group)
+            stored.group = group
+        if owner != stored.owner:
+            await tree.fs.set_attribute(path, owner=owner)
+            stored.owner = owner
+    except PermissionDenied as error:
+        raise Refused(errno.EPERM, str(error)) from error

@@ -1,0 +1,1 @@
+"""Jobs that copy and move files."""

@@ -1,0 +1,43 @@
+"""The files and blocks that a job's cursor has found."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+
+class Block(Struct, frozen=True):
+    """A block, and where its bytes are in the under storage."""
+
+    block_id: int
+    length_bytes: int
+    offset_bytes: int
+    mount_id: int
+    ufs_path: str
+    path: str
+
+    @property
+    def key(self) -> int:
+        return self.block_id
+
+
+class FilePart(Struct, frozen=True):
+    """What the cursor found: a file, or the next part of a large one.
+
+    missing       its blocks without a copy
+    cached_bytes  the length of its other blocks
+    is_last       whether the file ends with this part
+    problem       why it cannot be loaded at all; "" if it can
+    lacking_count  how many copies are missing, if there are to be several of each block
+    block_ids     of all blocks of this part
+    """
+
+    path: str
+    ufs_path: str = ""
+    missing: tuple[Block, ...] = ()
+    cached_bytes: int = 0
+    is_last: bool = True
+    problem: str = ""
+    lacking_count: int | None = None
+    block_ids: Sequence[int] = ()

@@ -1,0 +1,1 @@
+"""Jobs that load files into the cache."""

@@ -1,0 +1,1 @@
+"""Jobs that the leader runs itself: freeing, persisting and syncing."""

@@ -1,0 +1,1 @@
+"""Which task runs next, on which worker, and up to where a job is finished."""

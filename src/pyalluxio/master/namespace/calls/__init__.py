@@ -1,0 +1,1 @@
+"""Calls that ask the under storage before or after they change the namespace."""

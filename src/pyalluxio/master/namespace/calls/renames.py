@@ -1,0 +1,51 @@
+"""Renaming on request of a client or of a job."""
+
+from __future__ import annotations
+
+from pyalluxio import path as paths
+from pyalluxio.errors import FileReplaced
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import renamed_paths
+from pyalluxio.master.ops.create_file import already_exists
+from pyalluxio.master.ops.rename import RenameRequest
+from pyalluxio.master.ops.ufs_steps import DirectoryVanished
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.ufs import ConditionFailed
+
+
+async def rename(
+    master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest, wanted: Wanted | None = None
+) -> None:
+    """Rename a path, after both places were compared with the under storage if that is due.
+
+    Raises:   what the operation raises.
+    """
+    wanted = wanted or Wanted()
+    await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
+    # A file that is being completed had its name checked when it was created.
+    if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
+        await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
+    if master.settings.is_secure and _may_be_directory(master, request.path):
+        await metadata.load_before_claim(request.new_path)
+    if renamed_paths.may_exceed(request):
+        await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
+    try:
+        await master.change(user, request)
+    except ConditionFailed as error:
+        await metadata.resync(request.new_path)  # the loser of a race reads the winner's file next
+        if request.if_file_id is not None:
+            raise FileReplaced.at(request.new_path, request.if_file_id) from error
+        raise already_exists(request.new_path) from error
+    except DirectoryVanished:
+        # After this, it only has what exists in the cluster alone.
+        await metadata.resync(request.path)
+        await master.change(user, request)
+    metadata.moved(request.path, request.new_path)
+
+
+def _may_be_directory(master: FileSystemMaster, path: str) -> bool:
+    with master.view() as context:
+        inode = lookup(context.tx, path).inode
+    return inode is None or inode.is_directory

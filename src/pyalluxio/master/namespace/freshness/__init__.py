@@ -1,0 +1,1 @@
+"""How old an answer about an under storage is, and how old it may be."""

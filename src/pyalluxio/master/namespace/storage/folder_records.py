@@ -1,0 +1,74 @@
+"""Records of folders that are mounted as under storage, stored as extended attributes of the mount point.
+
+One is for the folder itself, the other for the file systems mounted inside it. So every master knows them, even one
+that was just started on a host where a mount is missing. Official masters keep these attributes like any others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pyalluxio.ids import ROOT_INODE_ID
+from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
+from pyalluxio.master.commit.pipeline import Batch, Pipeline
+from pyalluxio.master.namespace.storage.mounted_folder import FolderRecord
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.intents import FOLDER
+from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.master.state.tx import INODES, ReadTx, Store
+from pyalluxio.ufs.local.known_folder import KnownFolder
+from pyalluxio.ufs.local.nested_mounts import KnownMount, mounts_of, text_of
+
+# Not part of the folder's own record, which earlier versions read; they hide every attribute with this prefix.
+_INSIDE = f"{FOLDER}.inside"
+
+
+class FolderRecords:
+    """The records of all mount points."""
+
+    def __init__(self, store: Store, pipeline: Pipeline, mount_by_id: Callable[[int], MountInfo | None]) -> None:
+        self._store = store
+        self._pipeline = pipeline
+        self._mount_by_id = mount_by_id
+
+    def of_mount(self, mount_id: int) -> FolderRecord:
+        return FolderRecord(
+            known=lambda: self._known(mount_id),
+            record=lambda folder: self._record(mount_id, FOLDER, folder.text()),
+            mounts=lambda: self._mounts(mount_id),
+            record_mounts=lambda mounts: self._record(mount_id, _INSIDE, text_of(mounts)),
+            term=lambda: self._pipeline.term,
+        )
+
+    def _known(self, mount_id: int) -> KnownFolder | None:
+        text = self._text(mount_id, FOLDER)
+        return None if text is None else KnownFolder.of(text)
+
+    def _mounts(self, mount_id: int) -> tuple[KnownMount, ...]:
+        return mounts_of(self._text(mount_id, _INSIDE) or "")
+
+    def _text(self, mount_id: int, key: str) -> str | None:
+        with self._store.read() as tx:
+            inode = self._mount_point(tx, mount_id)
+        value = None if inode is None else (inode.xattr or {}).get(key)
+        return None if value is None else value.decode("utf-8", "replace")
+
+    async def _record(self, mount_id: int, key: str, text: str) -> bool:
+        xattr = {key: text.encode("utf-8", "replace")}
+
+        def emit(batch: Batch) -> bool:
+            inode = self._mount_point(batch.tx, mount_id)
+            if inode is None:
+                return False
+            batch.emit(UpdateInodeEntry(id=inode.id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+            return True
+
+        return await self._pipeline.submit(emit)
+
+    def _mount_point(self, tx: ReadTx, mount_id: int) -> Inode | None:
+        """Return the inode of a mount point; None if it was removed, or if the namespace is still empty."""
+        mount = self._mount_by_id(mount_id)
+        if mount is None or tx.get(INODES, ROOT_INODE_ID) is None:
+            return None
+        return lookup(tx, mount.path).inode

@@ -1,0 +1,665 @@
+"""The under storages behind the mount points, and the steps of operations in them."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    FailedPrecondition,
+    FileAlreadyExists,
+    InvalidArgument,
+    NotLeader,
+    UfsError,
+    UfsFileDoesNotExist,
+    UfsRefused,
+    Unknown,
+)
+from pyalluxio.master.commit.confirmation import Fence
+from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
+from pyalluxio.master.namespace.storage.published_files import Content, PublishedFiles
+from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageHealth
+from pyalluxio.master.namespace.storage.storage_throttles import StorageThrottles
+from pyalluxio.master.ops import hidden_files, older_version
+from pyalluxio.master.ops import ufs_steps as steps
+from pyalluxio.master.ops.rename import StoredFile
+from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
+from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.path import is_temporary
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, fingerprint
+from pyalluxio.ufs.call_times import OFFICIAL_NAMES, UfsCallTimes, timed
+from pyalluxio.ufs.interface import MODE_UNKNOWN, CreateOptions, MkdirOptions, Ufs, UfsStatus
+from pyalluxio.ufs.limited import limited
+from pyalluxio.ufs.limits import Limits, confirming, limits_of, urgently
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.registry import open as open_ufs
+
+log = logging.getLogger(__name__)
+
+COMPARED_BYTES = 1 << 20
+
+
+class UnderStorages:
+    """One opened under storage for each mount id, opened at the first use and closed when the mount is removed."""
+
+    def __init__(
+        self,
+        conf: Configuration,
+        mount_by_id: Callable[[int], MountInfo | None],
+        parents_of: Callable[[str], Sequence[steps.MakeDirectory]],
+        folder_record: Callable[[int], FolderRecord],
+        published: PublishedFiles,
+        known_by: Callable[[str], Sequence[StoredFile]],
+    ) -> None:
+        """
+        parents_of     the directories above a path in the namespace, within its mount, top-down
+        folder_record  the record of the folder that is mounted, by the mount's id
+        known_by       some stored files at a path, by which it is recognized
+        """
+        self._conf = conf
+        self._folder_record = folder_record
+        self._published = published
+        self._known_by = known_by
+        self._parents_of = parents_of
+        self._mount_by_id = mount_by_id
+        self._open: dict[int, Ufs] = {}
+        self._health: dict[int, StorageHealth] = {}
+        self.throttled: dict[int, StorageThrottles] = {}
+        self.call_times: dict[int, UfsCallTimes] = {}  # by mount id
+
+    def of_mount(self, mount_id: int) -> Ufs:
+        """Return the under storage of a mount.
+
+        Raises:   InvalidArgument: no such mount, or its scheme is not supported.
+        """
+        ufs = self._open.get(mount_id)
+        if ufs is None:
+            mount = self._mount_by_id(mount_id)
+            if mount is None:
+                raise InvalidArgument(f"There is no mount point with id {mount_id}.")
+            ufs = self.open(mount.ufs_uri, dict(mount.properties))
+            if isinstance(ufs, LocalUfs):
+                is_checked = self._conf.boolean(CHECK_KEY)
+                ufs = MountedFolder(mount.ufs_uri, self._folder_record(mount_id), is_checked=is_checked)
+            times = self.call_times[mount_id] = UfsCallTimes(mount.ufs_uri, ufs.type_name)
+            self._open[mount_id] = timed(limited(ufs, self.throttles(mount_id).limiter), times)
+        return ufs
+
+    def throttles(self, mount_id: int) -> StorageThrottles:
+        """Return the limits of a mount, for all servers."""
+        throttles = self.throttled.get(mount_id)
+        if throttles is None:
+            mount = self._mount_by_id(mount_id)
+            if mount is None:
+                return StorageThrottles(Limits())
+            throttles = self.throttled[mount_id] = StorageThrottles(limits_of(dict(mount.properties), self._conf))
+        return throttles
+
+    def health(self, mount_id: int) -> StorageHealth:
+        """Return whether the storage of a mount answers; requests for metadata go through this."""
+        health = self._health.get(mount_id)
+        if health is None:
+            mount = self._mount_by_id(mount_id)
+            uri = "" if mount is None else mount.ufs_uri
+            wait_s = self._conf.duration_ms(WAIT_KEY) / 1000
+            health = StorageHealth(
+                uri,
+                lambda: urgently(lambda: self.of_mount(mount_id).status(uri)),
+                wait_s,
+                self.throttles(mount_id).has_waiters,
+            )
+            if mount is not None:
+                self._health[mount_id] = health
+        return health
+
+    async def status(self, mount_id: int, ufs_path: str) -> UfsStatus | None:
+        """Return what a storage has at a path. Raises StorageFailed, within seconds if the storage is away."""
+        what = f"The status of {ufs_path} cannot be read"
+        return await self.health(mount_id).ask(lambda: self.of_mount(mount_id).status(ufs_path), what)
+
+    def type_of(self, mount_id: int) -> str:
+        """Return `local`, `s3`, … for a mount that is in use, "" for others: no storage is opened for this."""
+        ufs = self._open.get(mount_id)
+        return "" if ufs is None else ufs.type_name
+
+    def open(self, uri: str, properties: Mapping[str, str]) -> Ufs:
+        """Open the under storage at a URI that is not mounted, or not yet; the caller closes it."""
+        limits_of(properties, self._conf)  # so that a mount with an invalid limit is refused
+        return open_ufs(uri, properties, self._conf)
+
+    async def forget(self, mount_id: int) -> None:
+        """Close the under storage of a mount that was removed."""
+        self.call_times.pop(mount_id, None)
+        self.throttled.pop(mount_id, None)
+        ufs, health = self._open.pop(mount_id, None), self._health.pop(mount_id, None)
+        if health is not None:
+            await health.close()
+        if ufs is not None:
+            await ufs.close()
+
+    async def close(self) -> None:
+        for mount_id in [*self._open, *self._health, *self.throttled]:
+            await self.forget(mount_id)
+
+    async def carry_out(
+        self, plan: Sequence[UfsStep], fence: Fence, *, is_repeated: bool = False, is_retried: bool = False
+    ) -> UfsResults:
+        """Carry out the steps of a plan in order; the fence is checked right before each change of a storage.
+
+        is_repeated  an earlier leader may have carried them out without recording it
+        is_retried   the caller tries again if the storage fails: such a failure is raised, whatever the step
+
+        Raises:   the error of a step that must not fail; earlier steps are not undone.  NotLeader.
+                  StorageFailed: the storage is away, and nothing was begun.
+        """
+        if plan and not (is_repeated or is_retried) and _is_change_of_client(first := plan[0]):
+            await self.health(first.mount_id).until_back(f'"{first.path}" cannot be changed')
+        results: dict[str, StepResult] = {}
+        refused: StepResult | None = None
+        silent: dict[int, StepResult] = {}  # storages that did not answer, by mount: waits for each only once
+        for step in plan:
+            if isinstance(step, steps.LookAgain) and step.mount_id in silent:
+                results[step.path] = silent[step.mount_id]
+                continue
+            if refused is not None and isinstance(step, steps.SetAttributes):
+                results[step.path] = refused
+                continue
+            if not isinstance(step, (steps.ReadFingerprint, steps.ListAll, steps.LookAgain)):
+                await fence.confirm()
+            if isinstance(step, steps.PublishTogether):
+                with confirming(fence.confirm):
+                    results |= await self._publish_together(step)
+                continue
+            try:
+                with confirming(fence.confirm):
+                    result = await self._carry_out_one(step, fence, is_repeated=is_repeated)
+            except NotMounted as error:
+                if isinstance(step, steps.ListAll) and not is_retried:
+                    raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
+                raise
+            except (UfsError, Unknown):
+                self.health(step.mount_id).note_failure()
+                raise
+            if result.may_pass:
+                self.health(step.mount_id).note_failure()
+            if is_retried and result.may_pass:
+                raise UfsError(str(result.error))
+            if result.error is not None and isinstance(step, steps.SetAttributes):
+                refused = result
+            if result.error is not None and isinstance(step, steps.LookAgain):
+                silent[step.mount_id] = result
+            earlier = results.get(step.path)
+            results[step.path] = result if earlier is None else _merged(earlier, result)
+        return UfsResults(results)
+
+    async def _publish_together(self, step: steps.PublishTogether) -> dict[str, StepResult]:
+        ufs, began_s = self.of_mount(step.mount_id), time.perf_counter()
+        if not isinstance(ufs, LocalUfs):
+            return {}
+        times = self.call_times[step.mount_id]
+        files = [file for file in step.files if file.mount_id == step.mount_id]
+        statuses = await ufs.publish_all([(file.temp_ufs_path, file.ufs_path, _as_written(file)) for file in files])
+        results: dict[str, StepResult] = {}
+        for file, status in zip(files, statuses, strict=True):
+            if status is not None:
+                results[file.path] = StepResult(fingerprint=fingerprint_text(ufs, status))
+                times.add(OFFICIAL_NAMES["rename_file"], began_s)
+        return results
+
+    async def _carry_out_one(self, step: UfsStep, fence: Fence, *, is_repeated: bool) -> StepResult:
+        if isinstance(step, steps.ProbeMount):
+            return await self._probe(step)
+        ufs = self.of_mount(step.mount_id)
+        match step:
+            case steps.MakeDirectory():
+                return await self._with_parents(ufs, step.path, fence, lambda: _make_directory(ufs, step))
+            case steps.DeleteFile():
+                return await _attempt(self._delete_file(ufs, step), step.ufs_path)
+            case steps.DeleteDirectory():
+                return await _attempt(_delete_all(ufs, step.ufs_path, fence, step.keeps_parent), step.ufs_path)
+            case steps.DeleteKnownDirectory():
+                await _check_known(ufs, step)
+                return await _attempt(_delete_all(ufs, step.ufs_path, fence), step.ufs_path)
+            case steps.Rename():
+                return await self._with_parents(
+                    ufs, step.new_path, fence, lambda: self._rename(ufs, step, fence, is_repeated=is_repeated)
+                )
+            case steps.ReadFingerprint():
+                status = await ufs.status(step.ufs_path)
+                length_bytes = -1 if status is None else status.length_bytes
+                text = fingerprint_text(ufs, status, step.content_hash)
+                group = "" if step.group is None else await _given_group(ufs, step.ufs_path, status, step.group)
+                is_opaque = status is not None and status.is_hash_opaque
+                return StepResult(fingerprint=text, length_bytes=length_bytes, group=group, is_hash_opaque=is_opaque)
+            case steps.ListAll():
+                return await _list_all(ufs, step.ufs_path)
+            case steps.LookAgain():
+                return await _look_again(ufs, step)
+            case steps.SetAttributes():
+                return await _set_attributes(ufs, step)
+            case steps.PublishPersisted():
+                return await self._with_parents(ufs, step.path, fence, lambda: _publish(ufs, step))
+        raise InvalidArgument(f"The under storage does not support {type(step).__name__}.")
+
+    async def _delete_file(self, ufs: Ufs, step: steps.DeleteFile) -> bool:
+        is_own = True
+        if step.unfinished_id is not None:
+            own = self._published.own_at(step.path, step.unfinished_id)
+            found = await ufs.status(step.ufs_path) if own else None
+            is_own = found is not None and Content(found.length_bytes, found.content_hash or "") in own
+        if not isinstance(ufs, ObjectUfs):
+            return is_own and await ufs.delete_file(step.ufs_path)
+        if is_own:
+            await ufs.delete_object(step.ufs_path)
+        if step.keeps_parent:
+            await ufs.keep_parent(step.ufs_path)
+        return is_own
+
+    async def _with_parents(
+        self, ufs: Ufs, path: str, fence: Fence, act: Callable[[], Awaitable[StepResult]]
+    ) -> StepResult:
+        """Carry out a step; if it fails because a directory above `path` is missing, create that and repeat the step.
+
+        Another program may have deleted a directory there that clients still see and write to.
+        """
+        try:
+            result = await act()
+            if result.error is None or not await self._create_parents(ufs, path, fence):
+                return result
+        except NotLeader:
+            raise
+        except AlluxioError:
+            if not await self._create_parents(ufs, path, fence):
+                raise
+        return await act()
+
+    async def _create_parents(self, ufs: Ufs, path: str, fence: Fence) -> bool:
+        """Create missing directories above a path in the storage; False if there are none, or it does not answer."""
+        parents = () if isinstance(ufs, ObjectUfs) else self._parents_of(path)  # keys need none
+        try:
+            if not parents or await ufs.status(parents[-1].ufs_path) is not None:
+                return False
+            for parent in parents:
+                await fence.confirm()
+                await _make_directory(ufs, parent)
+        except NotLeader:
+            raise
+        except AlluxioError as error:
+            log.warning("The directories above %s cannot be created in its under storage: %s", path, error)
+            return False
+        log.warning("Created %s again, which had been deleted in its under storage.", parents[-1].ufs_path)
+        return True
+
+    async def _rename(self, ufs: Ufs, step: steps.Rename, fence: Fence, *, is_repeated: bool) -> StepResult:
+        condition = None
+        try:
+            source = await ufs.status(step.ufs_path)
+            if step.is_directory and await ufs.is_rename_under_way(step.ufs_path, step.new_ufs_path):
+                pass  # an earlier leader began it, after it had removed the target
+            elif source is None and step.is_only_older and await _is_nothing_to_rename(ufs, step, is_repeated):
+                return StepResult()
+            elif source is None and (target := await ufs.status(step.new_ufs_path)) is not None:
+                known_by = self._known_by(step.path)
+                if target.is_directory == step.is_directory and await _has_files(
+                    ufs, step.new_ufs_path, known_by, is_repeated=is_repeated
+                ):
+                    return StepResult()  # an earlier leader did it, or an attempt whose reply was lost
+                raise FailedPrecondition(
+                    f'"{step.path}" cannot be renamed to "{step.new_path}": its under storage no longer has '
+                    f"{step.ufs_path}, and has another file at {step.new_ufs_path}. Sync the metadata of both paths."
+                )
+            elif source is None and step.is_directory:
+                raise steps.DirectoryVanished(
+                    f"Failed to rename {step.ufs_path} to {step.new_ufs_path}: the under storage no longer has it."
+                )
+            elif isinstance(step.replaces, steps.DeleteKnownDirectory):
+                await _check_known(ufs, step.replaces)
+                await _delete_all(ufs, step.new_ufs_path, fence)
+            elif step.replaces is not None:
+                # A bucket's copy replaces an object. It may be that of an earlier attempt, and soon the only one.
+                if step.is_directory or not ufs.is_object_store:
+                    await ufs.delete_file(step.new_ufs_path)
+            elif step.if_stored is not None and source is not None:
+                condition = await _condition_of(ufs, step, source, is_repeated=is_repeated)
+            elif step.is_target_free and source is not None and not source.is_directory:
+                condition = await _check_free(ufs, step, source)
+            return StepResult(new_hashes=await _move(ufs, step, fence, condition))
+        except (
+            ConditionFailed,
+            FailedPrecondition,
+            FileAlreadyExists,
+            NotLeader,
+            steps.DirectoryVanished,
+            steps.Interrupted,
+        ):
+            raise
+        except AlluxioError as error:
+            raise Unknown(
+                f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
+            ) from error
+
+    async def _probe(self, step: steps.ProbeMount) -> StepResult:
+        """Check a URI to be mounted; the result's error is the reason if it cannot be."""
+        try:
+            if step.ufs_path is not None and await self.of_mount(step.mount_id).status(step.ufs_path) is not None:
+                return StepResult(
+                    error=f"{step.path} would hide {step.ufs_path}, which exists in the parent's under storage."
+                )
+            ufs = self.open(step.ufs_uri, dict(step.properties))
+            try:
+                status = await ufs.status(step.ufs_uri)
+                if status is None or not status.is_directory:
+                    return StepResult(error=f"{step.ufs_uri} is not a directory of the under storage; create it first.")
+                return _adopted(ufs, status)
+            finally:
+                await ufs.close()
+        except AlluxioError as error:
+            return StepResult(error=str(error))
+
+
+def _is_change_of_client(step: UfsStep) -> bool:
+    """Return whether a step begins an operation that cannot succeed without the storage, and that a client awaits."""
+    if isinstance(step, steps.DeleteFile):
+        return step.unfinished_id is None
+    kinds = (steps.MakeDirectory, steps.ListAll, steps.DeleteDirectory, steps.DeleteKnownDirectory, steps.Rename)
+    return isinstance(step, kinds)
+
+
+def fingerprint_text(ufs: Ufs, status: UfsStatus | None, content_hash: str | None = None) -> str:
+    """Return the fingerprint of a path; empty if it does not exist."""
+    return "" if status is None else fingerprint.text_of(ufs.type_name, status, content_hash)
+
+
+async def _make_directory(ufs: Ufs, step: steps.MakeDirectory) -> StepResult:
+    options = MkdirOptions(owner=step.owner, group=step.group, mode=step.mode, create_parents=False)
+    try:
+        if isinstance(ufs, ObjectUfs):
+            if not step.is_implied:
+                await ufs.mark_directory(step.ufs_path, may_be_file=not step.is_free)
+            return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status_of_directory(step.ufs_path)))
+        made = await ufs.make_directory(step.ufs_path, options)
+    except AlreadyExists as error:
+        raise InvalidArgument(
+            f"Cannot create directory {step.path}: the under storage has a file at {step.ufs_path}."
+        ) from error
+    except NotLeader:
+        raise
+    except AlluxioError as error:
+        raise Unknown(f"Cannot create directory {step.ufs_path} in the under storage: {error}") from error
+    status = await ufs.status(step.ufs_path)
+    if made or status is None:
+        group = await _given_group(ufs, step.ufs_path, status, step.group)
+        return StepResult(fingerprint=fingerprint_text(ufs, status), group=group)
+    return _adopted(ufs, status)
+
+
+async def _given_group(ufs: Ufs, ufs_path: str, status: UfsStatus | None, group: str) -> str:
+    """Return the group that a new path has inherited from its folder; "" if it has the requested one, or another."""
+    if status is None or status.group == group:
+        return ""
+    return status.group if await ufs.given_group(ufs_path) == status.group else ""
+
+
+def _adopted(ufs: Ufs, status: UfsStatus) -> StepResult:
+    """Return the attributes of an existing directory."""
+    return StepResult(
+        fingerprint=fingerprint_text(ufs, status),
+        adopted=True,
+        owner=status.owner,
+        group=status.group,
+        mode=None if status.mode == MODE_UNKNOWN else status.mode,
+        last_modified_ms=status.last_modified_ms,
+        xattr=status.xattr or None,
+    )
+
+
+async def _condition_of(ufs: Ufs, step: steps.Rename, source: UfsStatus, *, is_repeated: bool) -> Condition | None:
+    """Return the condition of a rename for the storage. Raises ConditionFailed: the target shows that it fails."""
+    there = await ufs.status(step.new_ufs_path) if step.if_stored or is_repeated else None
+    if is_repeated and there is not None and await _is_free(ufs, step.new_ufs_path, step.ufs_path, source):
+        return None  # the copy of an earlier attempt
+    if not step.if_stored:
+        return ABSENT
+    if there is None or not older_version.is_same(step.if_stored, fingerprint_text(ufs, there)):
+        raise ConditionFailed(f"Another program has replaced or deleted {step.new_ufs_path}.")
+    return Condition(there.content_hash)
+
+
+async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition | None) -> list[steps.NewHash]:
+    """Rename in the storage. A bucket copies and then deletes, so its failure may leave any part of that done."""
+    new_hashes: list[steps.NewHash] = []
+
+    def note(old: Stored, new: Stored) -> None:
+        name = old.key[len(key_of(step.ufs_path)) + 1 :]
+        new_hashes.append(steps.NewHash(name, old.content_hash or "", new.content_hash or "", new.is_hash_opaque))
+
+    of_bucket = {"on_new_hash": note} if isinstance(ufs, ObjectUfs) else {}
+    try:
+        if step.is_directory:
+            await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm, **of_bucket)
+        else:
+            await ufs.rename_file(step.ufs_path, step.new_ufs_path, condition=condition, **of_bucket)
+    except UfsError as error:
+        if not ufs.is_object_store:
+            raise
+        raise steps.Interrupted(
+            f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error} The master "
+            "completes the rename if the storage answers again soon."
+        ) from error
+    return new_hashes
+
+
+async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence, keeps_parent: bool = True) -> bool:
+    if isinstance(ufs, ObjectUfs) and not keeps_parent:
+        return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm, keeps_parent=False)
+    return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm)
+
+
+async def _list_all(ufs: Ufs, ufs_path: str, *found: str) -> StepResult:
+    names, directories = list(found), set()
+    async for name, status in ufs.list_recursive(ufs_path):
+        names.append(name)
+        if status.is_directory:
+            directories.add(name)
+    return StepResult(names=tuple(names), directories=frozenset(directories))
+
+
+async def _look_again(ufs: Ufs, step: steps.LookAgain) -> StepResult:
+    try:
+        if await ufs.status(step.ufs_path) is None:
+            return StepResult()
+        return await _list_all(ufs, step.ufs_path, "") if step.is_directory else StepResult(names=("",))
+    except NotLeader:
+        raise
+    except AlluxioError as error:
+        return _failed(error)
+
+
+async def _attempt(deletion: Awaitable[bool], ufs_path: str) -> StepResult:
+    """Await a deletion whose failure the operation handles: it is returned with the path."""
+    try:
+        await deletion
+    except NotLeader:
+        raise
+    except AlluxioError as error:
+        log.warning("Could not delete %s in the under storage: %s", ufs_path, error)
+        return _failed(error)
+    return StepResult()
+
+
+async def _has_files(ufs: Ufs, ufs_path: str, known_by: Sequence[StoredFile], *, is_repeated: bool) -> bool:
+    """Return whether the files of a renamed directory are at its target.
+
+    is_repeated  the rename was begun before. Some buckets give a copy another hash: then its length is sufficient.
+    """
+    for file in known_by:
+        found = await ufs.status(f"{ufs_path}/{file.name}" if file.name else ufs_path)
+        if found is None:
+            return False
+        here, there = fingerprint.parse(file.fingerprint), fingerprint.of_status(ufs.type_name, found)
+        is_same_length = is_repeated and ufs.is_object_store and found.length_bytes == file.length_bytes
+        if here is None or not (here.matches_content(there) or is_same_length):
+            return False
+    return bool(known_by) or is_repeated
+
+
+async def _is_nothing_to_rename(ufs: Ufs, step: steps.Rename, is_repeated: bool) -> bool:
+    """Return whether another program deleted the older version that was to be renamed; the target is removed then."""
+    if not is_repeated and isinstance(step.replaces, steps.DeleteFile):
+        await ufs.delete_file(step.new_ufs_path)
+        return True
+    return await ufs.status(step.new_ufs_path) is None  # an earlier leader may have renamed it
+
+
+async def _check_free(ufs: Ufs, step: steps.Rename, source: UfsStatus) -> Condition | None:
+    """Refuse to replace a file that the master does not know; return the condition that lets a bucket do the same."""
+    if await ufs.status(step.new_ufs_path) is None:
+        return ABSENT if ufs.is_object_store else None
+    if not await _is_free(ufs, step.new_ufs_path, step.ufs_path, source):
+        if step.is_hidden:
+            raise hidden_files.refusal(step.new_path, step.new_ufs_path)
+        raise FileAlreadyExists(
+            f'"{step.path}" cannot be renamed to "{step.new_path}": its under storage has another file at '
+            f"{step.new_ufs_path}, which is unknown here. Sync the metadata of that path first."
+        )
+    return None
+
+
+async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
+    """Refuse to delete a directory with files that the master does not know.
+
+    Source:  tests with 2.9.6; differs: it deletes the known files before it refuses the rest.
+    """
+    async for name, _ in ufs.list_recursive(step.ufs_path):
+        if name not in step.known and not is_temporary(f"/{name}"):
+            raise FailedPrecondition(
+                f"{step.path} is not replaced: its under storage has {step.ufs_path}/{name}, which is unknown here. "
+                "Sync the metadata, or delete that path unchecked (rm -U) first."
+            )
+
+
+async def _set_attributes(ufs: Ufs, step: steps.SetAttributes) -> StepResult:
+    if ufs.is_object_store:  # objects have no owner or mode of their own
+        return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
+    is_of_mode = False
+    try:
+        if step.owner is not None or step.group is not None:
+            await ufs.set_owner(step.ufs_path, step.owner or "", step.group or "")
+        is_of_mode = True
+        if step.mode is not None:
+            await ufs.set_mode(step.ufs_path, step.mode)
+    except UfsFileDoesNotExist as error:
+        return StepResult(error=str(error), is_of_mode=is_of_mode, has_vanished=True)
+    except AlluxioError as error:
+        return _failed(error, is_of_mode=is_of_mode)
+    return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
+
+
+def _as_written(step: steps.PublishPersisted) -> CreateOptions:
+    return CreateOptions(step.owner, step.group, step.mode, length_bytes=step.length_bytes)
+
+
+async def _publish(ufs: Ufs, step: steps.PublishPersisted) -> StepResult:
+    published: UfsStatus | None = None
+    try:
+        if isinstance(ufs, LocalUfs):
+            status = await ufs.publish(step.temp_ufs_path, step.ufs_path, _as_written(step))
+            if status is not None:
+                return StepResult(fingerprint=fingerprint_text(ufs, status))
+        written = await ufs.status(step.temp_ufs_path)
+        if written is not None:
+            if step.length_bytes not in (-1, written.length_bytes):
+                return StepResult(
+                    error=f"{step.temp_ufs_path} has {written.length_bytes} bytes instead of {step.length_bytes}."
+                )
+            if not ufs.is_object_store:
+                await _set_owner_and_mode(ufs, step)
+            if step.temp_ufs_path != step.ufs_path:
+                condition = await _condition_for(ufs, step, written)
+                await ufs.rename_file(step.temp_ufs_path, step.ufs_path, condition=condition)
+                published = written
+        status = await ufs.status(step.ufs_path)
+        group = await _given_group(ufs, step.ufs_path, status, step.group)
+    except ConditionFailed:
+        return StepResult(error=f"{step.ufs_path} is another program's file, which is kept.", is_taken=True)
+    except AlluxioError as error:
+        if published is None:
+            return _failed(error)
+        # The file has its final name. If this counted as a failure, it would stay there after a rename or delete.
+        log.warning("%s was persisted, but its under storage no longer answers: %s", step.path, error)
+        status, group = published, ""
+    is_missing = status is None or status.is_directory or step.length_bytes not in (-1, status.length_bytes)
+    if is_missing or (published is None and _is_older_version(ufs, step, status)):
+        return StepResult(error=f"Neither {step.temp_ufs_path} nor {step.ufs_path} has the file.")
+    return StepResult(fingerprint=fingerprint_text(ufs, status), group=group)
+
+
+async def _condition_for(ufs: Ufs, step: steps.PublishPersisted, written: UfsStatus) -> Condition:
+    """Return the condition that the final path of a written file is free, or still has the cluster's own file.
+
+    Raises:   ConditionFailed: it has another program's.
+    """
+    there = await ufs.status(step.ufs_path)
+    if there is None:
+        return ABSENT
+    if _is_older_version(ufs, step, there) or await _is_free(ufs, step.ufs_path, step.temp_ufs_path, written):
+        return Condition(there.content_hash)
+    raise ABSENT.failure(step.ufs_path)
+
+
+def _is_older_version(ufs: Ufs, step: steps.PublishPersisted, there: UfsStatus | None) -> bool:
+    return there is not None and older_version.is_same(step.older_version, fingerprint_text(ufs, there))
+
+
+async def _is_free(ufs: Ufs, ufs_path: str, source_ufs_path: str, written: UfsStatus) -> bool:
+    """Return whether the final path is free, or has the same bytes from an earlier attempt.
+
+    A leader that fails after publishing a file, but before recording it, leaves one; its worker then writes it again.
+    """
+    there = await ufs.status(ufs_path)
+    if there is None:
+        return True
+    length_bytes = written.length_bytes
+    if there.is_directory or there.length_bytes != length_bytes:
+        return False
+    if ufs.is_object_store and written.content_hash == there.content_hash is not None:
+        return True  # it is a hash of the content; that of a file system depends on times
+    offset = 0
+    while offset < length_bytes:
+        ours = await ufs.read(source_ufs_path, offset, COMPARED_BYTES)
+        if not ours or ours != await ufs.read(ufs_path, offset, COMPARED_BYTES):
+            return False
+        offset += len(ours)
+    return True
+
+
+async def _set_owner_and_mode(ufs: Ufs, step: steps.PublishPersisted) -> None:
+    """Set owner and mode of a written file from its inode; errors are only logged, as in 2.9."""
+    try:
+        await ufs.set_mode(step.temp_ufs_path, step.mode)
+        await ufs.set_owner(step.temp_ufs_path, step.owner, step.group)
+    except AlluxioError as error:
+        log.warning("Could not set owner and mode of %s: %s", step.ufs_path, error)
+
+
+def _failed(error: AlluxioError, *, is_of_mode: bool = False) -> StepResult:
+    """Return the result of a step whose failure the operation handles."""
+    return StepResult(
+        error=str(error),
+        may_pass=isinstance(error, UfsError),
+        is_of_mode=is_of_mode,
+        is_refused=isinstance(error, UfsRefused),
+    )
+
+
+def _merged(earlier: StepResult, later: StepResult) -> StepResult:
+    """Merge the results of two steps for one path; the later one takes precedence."""
+    if later.error is not None or earlier.error is not None:
+        return StepResult(error=later.error or earlier.error)
+    return later if later.fingerprint or not earlier.fingerprint else earlier

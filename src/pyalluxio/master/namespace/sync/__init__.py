@@ -1,0 +1,1 @@
+"""Loading metadata from under storages, and comparing it with them."""

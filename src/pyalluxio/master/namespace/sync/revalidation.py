@@ -1,0 +1,566 @@
+"""Keeps answers within their maximum age, with as few requests to the under storage as a call needs.
+
+`max_ages` says how old an answer may be, `sync_times` how old it is, `busy_trees` when one listing should confirm many
+files, and `asked_folders` when one should load many. This module sends the requests. Calls that need the same request
+share it, and a caller that goes away does not cancel it. Paths under a sync interval are compared by `ufs_sync`
+instead, except for the pages of a listing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Hashable
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader
+from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders, Page
+from pyalluxio.master.namespace.freshness.busy_trees import BusyTrees, Tree
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, SyncTimes
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted
+from pyalluxio.master.namespace.sync.sync_portion import SyncTally
+from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, TreeSync
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.forget_vanished import is_under_way
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.mount_table import MountInfo, MountTable, is_local
+from pyalluxio.master.state.tx import PATH_PROPERTIES
+from pyalluxio.ufs.interface import PAGE_ENTRIES
+from pyalluxio.ufs.key_order import just_before
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+SWEEP_WAIT_S = 5.0  # how long a call waits for the listing of a busy tree before it asks for its own file
+FOLDERS_MAX = 10_000  # whose missing names are remembered
+PROBES_MAX = 32  # missing names in one folder, within the age of listings, that opens ask the storage for
+
+
+class RevalidationCounts(Struct):
+    """Since the process started.
+
+    checks       single paths that calls had to wait for
+    listings     listings, or parts of them, that calls had to wait for
+    ahead_pages  pages of busy trees, and of folders with many lookups, that were listed in the background
+    shared       calls that used the request of another call
+    changes      paths that had been added, replaced or deleted
+    failures     checks and listings that the storage did not answer
+    """
+
+    checks: int = 0
+    listings: int = 0
+    ahead_pages: int = 0
+    shared: int = 0
+    changes: int = 0
+    failures: int = 0
+
+
+class _Subject(Struct, frozen=True):
+    """The path whose state decides the answer about another: itself, its first missing component, or a file above it.
+
+    parent  of a missing one
+    """
+
+    path: str
+    inode: Inode | None
+    parent: Inode | None = None
+
+
+class _Flight(Struct, frozen=True):
+    began_s: float
+    task: asyncio.Task[Any]
+
+
+class _Folder(Struct):
+    """When a name was last found missing in a folder, and when the folder was last listed for such a name.
+
+    probed  the missing paths below it that opens have asked for since `probed_s`
+    """
+
+    missed_s: float = NEVER_S
+    listed_s: float = NEVER_S
+    probed_s: float = NEVER_S
+    probed: set[str] = field(default_factory=set)
+
+
+class Revalidation:
+    """Revalidates metadata while this master leads.
+
+    check_path     compares one path with the storage, records the evidence, and returns how many inodes changed
+    in_background  gets the tasks, which end with the leadership
+    """
+
+    def __init__(
+        self,
+        master: FileSystemMaster,
+        conf: Configuration,
+        times: SyncTimes,
+        trees: TreeSync,
+        check_path: Callable[[str, Wanted], Awaitable[int]],
+        in_background: set[asyncio.Task[Any]],
+    ) -> None:
+        self._master = master
+        self._conf = conf
+        self._times = times
+        self._trees = trees
+        self._check_path = check_path
+        self._in_background = in_background
+        self.counts = RevalidationCounts()
+        self._mounts = MountTable()
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget everything."""
+        self.busy = BusyTrees(self._is_uniform)
+        self._asked = AskedFolders()
+        self._rules: MaxAges | None = None
+        self._flights: dict[Hashable, _Flight] = {}
+        self._sweeps: dict[str, asyncio.Event] = {}  # by tree; set and replaced after each page
+        self._folders: OrderedDict[str, _Folder] = OrderedDict()
+
+    # --- the rules -------------------------------------------------------------------------------------------------
+
+    def properties_changed(self) -> None:
+        """Read the properties of paths again."""
+        self._rules = None
+        self.busy.trees.clear()
+        self._times.version += 1  # cached replies may be too old now
+
+    def _rules_of(self, context: ReadContext) -> MaxAges:
+        mounts = context.mounts
+        if self._rules is None or mounts is not self._mounts:
+            before, self._mounts = self._mounts.mounts, mounts
+            for path in before.keys() | mounts.mounts.keys() if before else ():
+                if before.get(path) != mounts.mounts.get(path):
+                    self._times.forget(path, self._master.clock.monotonic_s())
+            self._rules = MaxAges(self._conf, mounts, dict(context.tx.scan(PATH_PROPERTIES)), self._is_bucket)
+        return self._rules
+
+    def _is_uniform(self, directory: str) -> bool:
+        """A listing in the background must not compare a part of the tree that is immutable, or has an interval."""
+        return self._rules is not None and self._rules.is_uniform(directory)
+
+    def _is_bucket(self, mount: MountInfo) -> bool:
+        try:
+            return not is_local(mount.ufs_uri) and self._master.under_storages.of_mount(mount.mount_id).is_object_store
+        except AlluxioError:
+            return True  # requests to it fail, too, until it can be opened
+
+    def ages_at(
+        self, context: ReadContext, path: str, wanted: Wanted, descendants: Descendants = Descendants.NONE
+    ) -> tuple[Ages, str]:
+        """Return the ages for a call, and the mount point of its path."""
+        rules = self._rules_of(context)
+        ages, top = rules.at(path)
+        if wanted.interval_ms is not None and wanted.interval_ms != UNSET_INTERVAL_MS:
+            return Ages.of_interval(wanted.interval_ms), top
+        if descendants:
+            ages = rules.of_listing(path, recursive=descendants is Descendants.ALL)
+        if wanted.loading is Loading.ONCE or ages.is_interval:
+            return ages, top
+        return IMMUTABLE if wanted.loading is Loading.NEVER else replace(ages, listing_s=0.0, stretched_s=0.0), top
+
+    def has_max_age(self, path: str) -> bool:
+        """Return whether a maximum age applied to a path when the rules were last read; needs no view."""
+        return self._rules is not None and not self._rules.at(path)[0].is_interval
+
+    def now_s(self) -> float:
+        """Return the time for a call that arrives now, or a request that is sent now."""
+        return self._times.stamp(self._master.clock.monotonic_s())
+
+    # --- whether an answer is young enough -------------------------------------------------------------------------
+
+    def use_known(self, path: str, top: str, ages: Ages) -> bool:
+        """Count the use of a path, and return whether its status is young enough, provided that it exists."""
+        now_s, tree = self.now_s(), self.busy.tree_of(path, top)
+        since_s = self._times.since_s(path, Descendants.NONE, now_s - ages.known_s)
+        # The usual case of an epoch: the tree's own listing confirms the file, and nothing is due.
+        is_calm = (
+            tree is not None and tree.age_s == ages.known_s and now_s < min(tree.due_s, tree.began_s + tree.round_s)
+        )
+        if tree is not None and is_calm and self._times.listed_s(path, tree.path) > since_s:
+            tree.count(path)
+            return True
+        if (confirmed_s := self._times.confirmed_s(path, top)) <= since_s:
+            return False
+        self._use(path, top, ages, now_s, confirmed_s)
+        return True
+
+    def is_due(self, context: ReadContext, path: str, wanted: Wanted, descendants: Descendants) -> bool:
+        """Return whether the storage must be asked before a call about a path and its `descendants` in its mount."""
+        ages, top = self.ages_at(context, path, wanted, descendants)
+        if ages is IMMUTABLE and not self._times.is_declared_stale(path, descendants):
+            return False
+        now_s, subject = self.now_s(), _subject_of(context, path)
+        if descendants and subject.inode is not None and subject.inode.is_directory:
+            recursive = descendants is Descendants.ALL
+            since_s = self._listing_since_s(path, subject.inode, "", ages, now_s, recursive=recursive)
+            return self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END
+        return self._times.confirmed_s(subject.path, top) <= self._status_since_s(subject, path, ages, now_s)
+
+    def _status_since_s(self, subject: _Subject, path: str, ages: Ages, now_s: float) -> float:
+        age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s
+        return self._times.since_s(path, Descendants.NONE, now_s - age_s)
+
+    def _listing_since_s(
+        self, path: str, directory: Inode, after: str, ages: Ages, now_s: float, *, recursive: bool
+    ) -> float:
+        page_count, waited_s = self._times.cost(path, after, recursive=recursive)
+        if not after:
+            page_count = max(page_count, math.ceil(directory.child_count / PAGE_ENTRIES))
+        descendants = Descendants.ALL if recursive else Descendants.ONE
+        return self._times.since_s(path, descendants, now_s - ages.of_listing(page_count, waited_s))
+
+    # --- one path, and whole listings ------------------------------------------------------------------------------
+
+    async def ensure(self, path: str, wanted: Wanted, descendants: Descendants) -> None:
+        """Make what the namespace shows of a path, and of its `descendants` in its mount, young enough.
+
+        Raises:   StorageFailed; NotLeader; Busy; DiskFull; InvalidPath: the storage's path cannot be loaded.
+        """
+        now_s = self.now_s()
+        with self._master.view() as context:
+            ages, top = self.ages_at(context, path, wanted, descendants)
+        if not descendants:
+            if await self._ensure_status(path, top, wanted, ages, now_s):
+                self._found_by_name(path, ages, was_free=wanted.reader is not None and wanted.reader.has_content)
+            return
+        directory = await self._directory(path, top, wanted, ages, now_s)
+        if directory is None:
+            return
+        recursive = descendants is Descendants.ALL
+        since_s = self._listing_since_s(path, directory, "", ages, now_s, recursive=recursive)
+        if self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END:
+            await self._list(path, "", wanted, since_s, recursive=recursive, is_whole=True)
+
+    async def _directory(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> Inode | None:
+        """Return the directory to list, or None once it is certain that there is none. Its listing confirms it."""
+        inode = self._inode(path)
+        if inode is None or not inode.is_directory:
+            await self._ensure_status(path, top, wanted, replace(ages, known_s=ages.listing_s), now_s)
+            inode = self._inode(path)
+        return inode if inode is not None and inode.is_directory else None
+
+    def _inode(self, path: str) -> Inode | None:
+        with self._master.view() as context:
+            subject = _subject_of(context, path)
+        return subject.inode if subject.path == path else None
+
+    async def _ensure_status(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> bool:
+        """Make the status of a path young enough; return whether this call began a check of it while it was missing."""
+        listed: set[str] = set()  # the subjects that a listing had its chance to confirm
+        check_count, has_looked_up = 0, False
+        # A second check is needed if another call has loaded the path meanwhile, from an older answer.
+        while check_count < 2:
+            with self._master.view() as context:
+                subject = _subject_of(context, path)
+            inode, since_s = subject.inode, self._status_since_s(subject, path, ages, now_s)
+            if self._times.confirmed_s(subject.path, top) > since_s or paths.is_temporary(subject.path):
+                break
+            if inode is not None and (subject.path == top or _is_own(inode)):
+                self._times.checked(subject.path, now_s)  # no answer of the storage would change it
+                break
+            if subject.path not in listed:
+                listed.add(subject.path)
+                if subject.parent is not None:
+                    await self._list_for_name(subject.path, subject.parent, top, wanted, ages, since_s)
+                elif (tree := self._use(subject.path, top, ages, now_s, NEVER_S)) is not None:
+                    await self._wait_for_sweep(tree, subject.path, top, since_s)
+                continue
+            check_count += 1
+            checked = path if inode is None else subject.path
+            has_looked_up |= inode is None and checked not in self._flights
+            await self._once(checked, since_s, partial(self._check, checked, self._by_age(checked, wanted)))
+            if inode is None and self._inode(subject.path) is None:
+                self._folder(paths.parent(subject.path)).missed_s = now_s
+        return has_looked_up
+
+    async def confirm_absence(self, path: str, wanted: Wanted, now_s: float, *, may_be_directory: bool) -> None:
+        """Ask the storage for a missing path that is being opened, and load it if it is there.
+
+        A catalog or a queue can name a file that is younger than any listing. A program that probes many missing names
+        in one folder, such as the chunks of a sparse array, gets the listing's answer after PROBES_MAX of them.
+
+        now_s  when the call arrived, from `now_s`; an answer from after that suffices
+
+        Raises:   like `ensure`.
+        """
+        with self._master.view() as context:
+            ages, top = self.ages_at(context, path, wanted)
+            subject = _subject_of(context, path)
+            if not ages.opens_ask or subject.inode is not None or paths.is_temporary(subject.path):
+                return
+            if self._times.confirmed_s(subject.path, top) > now_s:
+                return
+            folder = self._folder(paths.parent(subject.path))
+            if folder.probed_s < now_s - ages.listing_s:
+                folder.probed_s, folder.probed = now_s, set()
+            if len(folder.probed) >= PROBES_MAX:
+                return
+        if may_be_directory or await self._once((path,), now_s, partial(self._has_file, path)):
+            await self._once(path, now_s, partial(self._check, path, self._by_age(path, wanted)))
+        # Only now, or the opens of many new files at once would count as probes.
+        if len(folder.probed) < PROBES_MAX and self._inode(path) is None:
+            folder.probed.add(path)
+            if len(folder.probed) == PROBES_MAX:  # a writer that looks before it creates is not probing
+                folder.probed = {each for each in folder.probed if self._inode(each) is None}
+
+    async def _has_file(self, path: str) -> bool:
+        self.counts.checks += 1
+        with self._master.view() as context:
+            ufs_path, mount = context.mounts.resolve(path)
+        storages = self._master.under_storages
+        has_file = partial(storages.of_mount(mount.mount_id).has_file, ufs_path)
+        return await storages.health(mount.mount_id).ask(has_file, f"{ufs_path} cannot be looked up")
+
+    async def _list_for_name(
+        self, path: str, parent: Inode, top: str, wanted: Wanted, ages: Ages, since_s: float
+    ) -> None:
+        """List a page of the folder of a missing name, if that is likely to answer for other names, too.
+
+        That holds for a folder that is known to be small, and for one in which a name was just found missing. The
+        first use of a file in a large or unknown folder stays a single check, which loads nothing else.
+        """
+        directory = paths.parent(path)
+        folder = self._folder(directory)
+        is_small = parent.child_count < FULL_PAGE
+        is_known = (
+            parent.direct_children_loaded
+            or parent.persistence_state != PERSISTED
+            or self._times.confirmed_upto(directory, top, "", NEVER_S, recursive=False) == END
+        )
+        if not ages.listing_s or not ((is_small and is_known) or folder.missed_s > since_s):
+            return
+        if not is_small and (folder.listed_s > since_s or not self._storage_lists_pages(directory)):
+            return
+        folder.listed_s = self.now_s()
+        after = "" if is_small else just_before(paths.name(path))
+        try:
+            await self._list(directory, after, wanted, since_s, recursive=False, is_whole=False)
+        except StorageFailed as error:
+            if error.may_pass:
+                raise  # after a refusal to list, the name itself may still be allowed
+
+    def _folder(self, directory: str) -> _Folder:
+        folder = self._folders[directory] = self._folders.pop(directory, _Folder())
+        if len(self._folders) > FOLDERS_MAX:
+            self._folders.popitem(last=False)
+        return folder
+
+    def _storage_lists_pages(self, path: str) -> bool:
+        """Return whether the storage can begin a listing at any key."""
+        with self._master.view() as context:
+            mount = context.mounts.mount_of(path)
+        return self._master.under_storages.of_mount(mount.mount_id).has_current_pages
+
+    # --- pages of listings -----------------------------------------------------------------------------------------
+
+    async def ensure_page(self, path: str, after: str, wanted: Wanted, now_s: float, *, recursive: bool) -> str:
+        """Make the listing of a directory young enough from behind a position on; return up to where, at most END.
+
+        now_s  when the call arrived, from `now_s`
+
+        Raises:   like `ensure`.
+        """
+        with self._master.view() as context:
+            ages, top = self.ages_at(context, path, wanted, Descendants.ALL if recursive else Descendants.ONE)
+        directory = await self._directory(path, top, wanted, ages, now_s)
+        if directory is None:
+            return END
+        since_s = self._listing_since_s(path, directory, after, ages, now_s, recursive=recursive)
+        upto = self._times.confirmed_upto(path, top, after, since_s, recursive=recursive)
+        if upto > after:
+            return upto
+        return await self._list(path, after, wanted, since_s, recursive=recursive, is_whole=False)
+
+    def known_upto(self, path: str, after: str, *, recursive: bool) -> str:
+        """Return up to where the storage has listed a directory from behind a position, however long ago."""
+        with self._master.view() as context:
+            top = context.mounts.mount_of(path).path
+        since_s = self._times.since_s(path, Descendants.ALL if recursive else Descendants.ONE, NEVER_S)
+        return self._times.confirmed_upto(path, top, after, since_s, recursive=recursive)
+
+    # --- requests --------------------------------------------------------------------------------------------------
+
+    def _by_age(self, path: str, wanted: Wanted) -> Wanted:
+        """Return the options for a request that may be shared, and so must not change those of one caller."""
+        with self._master.view() as context:
+            by_age = not self.ages_at(context, path, wanted, Descendants.ALL)[0].is_interval
+            keeps = by_age and self._is_bucket(context.mounts.mount_of(path))
+        return replace(wanted, unanswered=[], is_revalidation=by_age, keeps_permissions=keeps)
+
+    async def _check(self, path: str, wanted: Wanted) -> None:
+        self.counts.checks += 1
+        change_count = await self._check_path(path, wanted)
+        self.counts.changes += change_count
+
+    async def _list(
+        self, path: str, after: str, wanted: Wanted, since_s: float, *, recursive: bool, is_whole: bool
+    ) -> str:
+        async def list_now() -> str:
+            self.counts.listings += 1
+            return await self._compare(path, after, wanted, SyncTally(), recursive=recursive, is_whole=is_whole)
+
+        return await self._once((path, after, recursive, is_whole), since_s, list_now)
+
+    async def _compare(
+        self, path: str, after: str, wanted: Wanted, tally: SyncTally, *, recursive: bool, is_whole: bool
+    ) -> str:
+        upto = await self._trees.compare_from(
+            path, after, self._by_age(path, wanted), tally, recursive=recursive, is_whole=is_whole
+        )
+        self.counts.changes += tally.change_count
+        if tally.failures:
+            failed, reason = tally.failures[0]
+            raise StorageFailed(f'"{failed}" cannot be compared with its under storage: {reason}')
+        return upto
+
+    async def _once(self, key: Hashable, since_s: float, request: Callable[[], Awaitable[T]]) -> T:
+        """Return the result of a request; one under way with the same key is shared if it began after `since_s`."""
+
+        async def run() -> T:
+            try:
+                return await request()
+            except StorageFailed:
+                self.counts.failures += 1
+                raise
+
+        with waiting_for(Wait.STORAGE):
+            flight = self._flights.get(key)
+            while flight is not None and not flight.task.done() and flight.began_s <= since_s:
+                await asyncio.wait((flight.task,))
+                flight = self._flights.get(key)
+            if flight is None or flight.task.done():
+                flight = self._flights[key] = _Flight(self.now_s(), self.start(run(), "revalidation"))
+                flight.task.add_done_callback(partial(self._landed, key))
+            else:
+                self.counts.shared += 1
+            await asyncio.wait((flight.task,))
+        if flight.task.cancelled():
+            raise self._master.not_serving()
+        result: T = flight.task.result()
+        return result
+
+    def _landed(self, key: Hashable, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled():
+            task.exception()  # its callers may all be gone
+        if key in self._flights and self._flights[key].task is task:
+            del self._flights[key]
+
+    def start(self, work: Any, name: str) -> asyncio.Task[Any]:
+        """Run work in a task that outlives its caller, and ends with the leadership."""
+        task = self._master.run_in_background(work, name)
+        self._in_background.add(task)
+        task.add_done_callback(self._in_background.discard)
+        return task
+
+    # --- folders with many lookups ---------------------------------------------------------------------------------
+
+    def _found_by_name(self, path: str, ages: Ages, *, was_free: bool) -> None:
+        """Count a lookup if it has loaded its path, and list its folder in the background if that is due."""
+        # Under a short age, most statuses of a page would expire before they are used.
+        if not ages.may_reuse or ages.is_interval or (inode := self._inode(path)) is None:
+            return
+        directory = paths.parent(path)
+        if not self._storage_lists_pages(path):
+            return
+        page = self._asked.found(
+            directory, paths.name(path), self.now_s(), is_directory=inode.is_directory, was_free=was_free
+        )
+        if page is not None:
+            self.start(self._list_ahead(directory, page, self._asked), "list-ahead")
+
+    async def _list_ahead(self, directory: str, page: Page, asked: AskedFolders) -> None:
+        tally, upto = SyncTally(), END
+        try:
+            if self._is_uniform(directory):
+                self.counts.ahead_pages += 1
+                upto = await self._compare(
+                    directory, page.after, Wanted(), tally, recursive=page.recursive, is_whole=False
+                )
+        except AlluxioError as error:
+            self.counts.failures += not isinstance(error, NotLeader)
+            log.debug("%s was not listed ahead of time: %s", directory, error)
+        finally:
+            path_count = tally.file_count + tally.directory_count
+            asked.listed(directory, page, upto, path_count, tally.change_count - tally.deleted_count)
+
+    # --- busy trees ------------------------------------------------------------------------------------------------
+
+    def busy_tree_count(self) -> int:
+        """Return how many trees are listed ahead of time."""
+        now_s = self._master.clock.monotonic_s()
+        return sum(not tree.is_idle(now_s) for tree in self.busy.trees.values())
+
+    def _use(self, path: str, top: str, ages: Ages, now_s: float, confirmed_s: float) -> Tree | None:
+        """Count the use of a known path; return its busy tree, whose listing is started if it is due."""
+        if ages.is_interval or not 0 < ages.known_s < math.inf:
+            return None
+        tree = self.busy.used(path, top, now_s, ages.known_s, confirmed_s)
+        if tree is not None and now_s >= tree.due_s and tree.credit >= 1 and tree.path not in self._sweeps:
+            self._sweeps[tree.path] = asyncio.Event()
+            self.start(self._sweep(tree, top, self._sweeps), "revalidate-tree")
+        return tree
+
+    async def _sweep(self, tree: Tree, top: str, sweeps: dict[str, asyncio.Event]) -> None:
+        """List the pages of a busy tree that are about to expire, as long as it has credit."""
+        try:
+            # Pages that expire during this pass are left to the next, so that it ends.
+            since_s = self._times.since_s(tree.path, Descendants.NONE, self.now_s() - tree.round_s)
+            after = ""
+            while (after := self._times.confirmed_upto(tree.path, top, after, since_s, recursive=True)) != END:
+                if tree.credit < 1 or self.busy.trees.get(tree.path) is not tree:
+                    return
+                tally = SyncTally()
+                after = await self._compare(tree.path, after, Wanted(), tally, recursive=True, is_whole=False)
+                request_count = 1 if self._storage_lists_pages(tree.path) else 1 + tally.directory_count
+                tree.pay(request_count, tally.change_count - tally.deleted_count)
+                self.counts.ahead_pages += request_count
+                sweeps[tree.path].set()
+                sweeps[tree.path] = asyncio.Event()
+            tree.completed(self.now_s())
+        except AlluxioError as error:
+            self.busy.end(tree)  # its files are checked one by one again
+            self.counts.failures += not isinstance(error, NotLeader)
+            log.debug("%s was not listed ahead of time: %s", tree.path, error)
+        finally:
+            sweeps.pop(tree.path).set()
+
+    async def _wait_for_sweep(self, tree: Tree, path: str, top: str, since_s: float) -> None:
+        with suppress(TimeoutError), waiting_for(Wait.STORAGE):
+            async with asyncio.timeout(SWEEP_WAIT_S):
+                while tree.path in self._sweeps and self._times.confirmed_s(path, top) <= since_s:
+                    await self._sweeps[tree.path].wait()
+
+
+def _is_own(inode: Inode) -> bool:
+    """Return whether the storage does not have a path yet, so that the cluster's version counts."""
+    return inode.persistence_state != PERSISTED or (not inode.is_directory and is_under_way(inode))
+
+
+def _subject_of(context: ReadContext, path: str) -> _Subject:
+    while True:
+        try:
+            found = lookup(context.tx, path)
+        except InvalidPath:
+            path = paths.parent(path)  # it leads through a file
+            continue
+        if found.inode is not None:
+            return _Subject(path, found.inode)
+        return _Subject(found.path_of(len(found.inodes)), None, found.deepest)

@@ -1,0 +1,1 @@
+"""The file system's services, for clients and workers."""

@@ -1,0 +1,139 @@
+"""The calls that change attributes of paths: setAttribute, setAcl, free, scheduleAsyncPersistence."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
+from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
+from pyalluxio.master.ops import checks, free, limits, live_writers, schedule_persist
+from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops.free import FreeRequest
+from pyalluxio.master.ops.set_acl import SetAclRequest
+from pyalluxio.master.ops.set_attribute import SetAttributeRequest
+from pyalluxio.master.ops.ufs_steps import DirectoryVanished
+from pyalluxio.master.rpc.files import file_requests as requests
+from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
+from pyalluxio.master.state.acl import WRITE
+from pyalluxio.ufs.attributes import OF_OBJECT
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.server.handlers import Call
+
+
+class AttributeCalls:
+    """Part of `FileSystemMasterClientService`."""
+
+    _master: FileSystemMaster
+    _metadata: Metadata
+    _objects: ObjectAttributes
+
+    async def set_attribute(self, request: Any, call: Call) -> Any:
+        # Held here: protobuf creates an object for a nested message whenever none is alive.
+        path, options = paths.parse(request.path), request.options
+        common = options.commonOptions
+        if options.HasField("writtenFileId"):
+            return await self._renew(path, options.writtenFileId, call)
+        if options.countsAsSynced:
+            return self._skip_sync(path, call)
+        wanted = self._set_attribute_request(path, options, call)
+        if self._master.is_done(wanted.operation_id):
+            return messages.SetAttributePResponse()
+        reaches_down = wanted.recursive or wanted.pinned is not None
+        descendants = Descendants.ALL if reaches_down else Descendants.ONE
+        await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
+        if not wanted.xattr.keys().isdisjoint(OF_OBJECT) and not wanted.recursive:
+            wanted = await self._objects.before_change(call.user, wanted)
+        try:
+            await self._master.change(call.user, wanted)
+        except DirectoryVanished:
+            # After this, it only has what exists in the cluster alone.
+            await self._metadata.resync(wanted.path, Descendants.ALL if wanted.recursive else Descendants.NONE)
+            await self._master.change(call.user, wanted)
+        return messages.SetAttributePResponse()
+
+    async def _renew(self, path: str, file_id: int, call: Call) -> Any:
+        await self._master.write(call.user, lambda context: live_writers.renew(context, path, file_id), (path,))
+        return messages.SetAttributePResponse()
+
+    def _skip_sync(self, path: str, call: Call) -> Any:
+        self._master.check_serving()
+        with self._master.view(call.user) as context:
+            checks.existing(context, path, bits=WRITE)
+        self._metadata.trust(path)
+        return messages.SetAttributePResponse()
+
+    def _set_attribute_request(self, path: str, options: Any, call: Call) -> SetAttributeRequest:
+        common = options.commonOptions
+        # Reads all fields that are set in one pass: requests only set a few.
+        given = {field.name: value for field, value in options.ListFields()}.get
+        owner, group, mode = given("owner"), given("group"), given("mode")
+        limits.check_text("The owner", owner)
+        limits.check_text("The group", group)
+        strategy = given("xattrUpdateStrategy")
+        return SetAttributeRequest(
+            path=path,
+            recursive=options.recursive,
+            owner=owner,
+            group=group,
+            mode=None if mode is None else mode_of(mode),
+            owner_groups=self._master.groups.groups(owner) if owner and group else (),
+            pinned=given("pinned"),
+            pinned_media=tuple(dict.fromkeys(given("pinnedMedia", ()))),
+            ttl_ms=common.ttl if common.HasField("ttl") else None,
+            ttl_action=TtlAction(common.ttlAction) if common.HasField("ttlAction") else None,
+            replication_min=given("replicationMin"),
+            replication_max=given("replicationMax"),
+            persisted=given("persisted"),
+            xattr=requests.xattr_of(options),
+            xattr_strategy=XAttrStrategy.TRUNCATE if strategy is None else XAttrStrategy(strategy),
+            direct_children_loaded=given("directChildrenLoaded"),
+            operation_id=call_id(common, call.user, "SetAttribute", path),
+        )
+
+    async def set_acl(self, request: Any, call: Call) -> Any:
+        path = paths.parse(request.path)
+        subjects = [entry.subject for entry in request.entries]
+        limits.check("The ACL entries", limits.size_of_names(subjects))
+        for subject in subjects:
+            limits.check_text("The name in an ACL entry", subject)
+        wanted = SetAclRequest(
+            path,
+            SetAclAction(request.action),
+            tuple(acl_entries(request.entries)),
+            request.options.recursive,
+            call_id(request.options.commonOptions, call.user, "SetAcl", path),
+        )
+        if self._master.is_done(wanted.operation_id):
+            return messages.SetAclPResponse()
+        await self._metadata.access_existing(
+            wanted.path,
+            requests.metadata_wanted(request.options.commonOptions),
+            Descendants.ALL if wanted.recursive else Descendants.NONE,
+        )
+        await self._master.change(call.user, wanted)
+        return messages.SetAclPResponse()
+
+    async def free(self, request: Any, call: Call) -> Any:
+        path, options = paths.parse(request.path), request.options
+        operation_id = call_id(options.commonOptions, call.user, "Free", path)
+        wanted = FreeRequest(path, options.recursive, options.forced, operation_id)
+        await self._metadata.first_reads.until_committed(path)
+        await self._master.free(call.user, wanted.path, lambda context: free.run(context, wanted))
+        return messages.FreePResponse()
+
+    async def schedule_async_persistence(self, request: Any, call: Call) -> Any:
+        path, options = paths.parse(request.path), request.options
+        operation_id = call_id(options.commonOptions, call.user, "ScheduleAsyncPersistence", path)
+        operation = Operation(
+            partial(schedule_persist.plan, operation_id=operation_id),
+            partial(schedule_persist.run, wait_ms=options.persistenceWaitTime, operation_id=operation_id),
+        )
+        await self._metadata.first_reads.until_committed(path)
+        await self._master.write_planned(Planned(call.user, (path,), operation, path))
+        return messages.ScheduleAsyncPersistencePResponse()

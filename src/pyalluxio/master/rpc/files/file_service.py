@@ -1,0 +1,396 @@
+"""`FileSystemMasterClientService`: converts requests to operations, and results to responses."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.errors import (
+    AccessDenied,
+    DirectoryNotEmpty,
+    FailedPrecondition,
+    FileAlreadyExists,
+    FileDoesNotExist,
+    InvalidPath,
+)
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
+from pyalluxio.master.jobs.job import JobMaster
+from pyalluxio.master.jobs.load.loads import Loads
+from pyalluxio.master.namespace.calls import empty_prefixes, lost_versions
+from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
+from pyalluxio.master.namespace.calls.renames import rename
+from pyalluxio.master.namespace.calls.unlisted_files import UnlistedFiles
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_findings import Loading
+from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
+from pyalluxio.master.ops import (
+    complete_file,
+    create_file,
+    create_protocol,
+    create_small_file,
+    get_new_block_id,
+    get_status,
+    hidden_files,
+    lost_files,
+)
+from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops.create_directory import lacks_only_write_permission
+from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
+from pyalluxio.master.ops.create_whole_file import ReservedFile
+from pyalluxio.master.ops.delete import DeleteRequest
+from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.ops.write_type import WriteType
+from pyalluxio.master.persist.target_writes import TargetWrites
+from pyalluxio.master.rpc.files import file_requests as requests
+from pyalluxio.master.rpc.files.attribute_calls import AttributeCalls
+from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.rpc.files.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.job_calls import JobCalls
+from pyalluxio.master.rpc.files.mount_calls import MountCalls
+from pyalluxio.master.rpc.files.read_calls import ReadCalls
+from pyalluxio.master.rpc.files.sync_calls import SyncCalls
+from pyalluxio.master.rpc.files.writers import Writers
+from pyalluxio.master.state import features
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.server.handlers import Call
+
+SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
+
+# A path may appear and disappear between the check and the creation of a file there; after this many attempts the call
+# fails.
+CREATIONS_MAX = 5
+_COMPLETE_FILE = Operation(complete_file.plan, complete_file.run)
+
+
+class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCalls, SyncCalls):
+    """The calls of clients, shells and Hadoop that use the namespace."""
+
+    def __init__(
+        self,
+        master: FileSystemMaster,
+        metadata: Metadata,
+        infos: InfoBytes,
+        loads: Loads,
+        jobs: JobMaster,
+        is_readable: Callable[[int], bool],
+        targets: TargetWrites,
+    ) -> None:
+        self._targets = targets
+        self._is_readable = is_readable
+        self._jobs = jobs
+        self._loads = loads
+        self._master = master
+        self._metadata = metadata
+        self._infos = infos
+        self._writers = Writers()
+        self._objects = ObjectAttributes(master)
+        self._overwritten = OverwrittenFiles(master, metadata)
+        self._unlisted = UnlistedFiles(master, metadata)
+        self._syncs = SyncTasks(metadata)
+
+    async def _sync(self, request: Any, path: str, write_type: WriteType) -> None:
+        """Compare a path that is to be created, if that is due."""
+        wanted = requests.metadata_wanted(request.options.commonOptions)
+        if not (write_type.is_through or write_type.is_async) and self._metadata.revalidation.has_max_age(path):
+            # What never reaches the storage costs no request, unless a file that it may have lost is in the way.
+            with self._master.view() as context:
+                if not get_status.exists(context, path):
+                    wanted = replace(wanted, loading=Loading.NEVER)
+        await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
+
+    # --- creating --------------------------------------------------------------------------------------------------
+
+    async def create_file(self, request: messages.CreateFilePRequest, call: Call) -> messages.CreateFilePResponse:
+        creation = requests.create_file_request(request)
+        writer = requests.writer_of(request.options, self._condition(call.user, request.options))
+        if writer.if_file_id is not None:
+            creation.overwrite = True
+        await self._metadata.load_before_claim(paths.parent(creation.path))
+        is_looked_up = False
+        if creation.write_type.is_through:
+            loading = requests.metadata_wanted(request.options.commonOptions)
+            is_looked_up = await self._prepare_through(call.user, creation, loading)
+        else:
+            await self._sync(request, creation.path, creation.write_type)
+        if creation.write_type.is_async and not creation.overwrite:
+            await self._unlisted.check_free(call.user, creation)
+        is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
+        may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
+        with self._metadata.creating(creation.path, is_directory=False):
+            reply = await self._create(call.user, creation, writer)
+        if creation.overwrite and not is_only_here:
+            self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
+            if is_looked_up:  # a file that it overwrites is deleted, or stays at another path than the new one
+                self._master.published.found_free(reply.fileInfo.fileId, self._master.clock.monotonic_s())
+            if may_replace:
+                self._overwritten.look(creation.path, reply.fileInfo.fileId)
+        reply.knowsFileIds = True
+        if writer.if_file_id is not None:
+            reply.knowsIfFileId = True
+        if not reply.isDeferred:
+            self._writers.created(reply.fileInfo.path, call)
+        return reply
+
+    def _is_free(self, path: str) -> bool:
+        """Return whether the storage lacked a path within its maximum age. A file that appears later is a conflict."""
+        with self._master.view() as context:
+            return not get_status.exists(context, path) and self._metadata.is_current(path)
+
+    def _condition(self, user: str, options: messages.CreateFilePOptions) -> int | None:
+        """Return the id of the file that a new one must replace."""
+        if not (options.HasField("ifFileId") and options.hiddenUntilComplete):
+            return None
+        with self._master.view(user) as context:
+            return options.ifFileId if create_protocol.supports_conditions(context) else None
+
+    async def _create(self, user: str, request: CreateFileRequest, writer: Writer) -> messages.CreateFilePResponse:
+        """Create or reserve a file, as `create_protocol` decides; the status in the reply has the path that it got."""
+        if writer == create_protocol.PLAIN_WRITER:
+            return await self._create_now(user, request, writer, CreateProtocol.EMPTY)
+        master, operation_id = self._master, request.operation_id
+        number = secrets.randbits(64) if operation_id is None else operation_id.most_significant_bits
+        attempts_left = CREATIONS_MAX
+        while True:
+            attempts_left -= 1
+            with master.view(user) as context:
+                may_reserve = master.reserved.has_room()
+                protocol, chosen = create_protocol.choose(context, request, writer, number, may_reserve=may_reserve)
+                if protocol is CreateProtocol.RESERVED:
+                    create_file.check(context, chosen)
+                    ufs_path, fence = context.mounts.resolve(chosen.path).ufs_path, master.pipeline.fence()
+                    file_id = master.journaled_file_id(context)
+                    break
+            try:
+                return await self._create_now(user, chosen, writer, protocol)
+            except FileAlreadyExists:
+                # A file to replace has appeared at a path that was free: now the new one belongs beside it.
+                was_free = request.overwrite and not chosen.overwrite and chosen.path == request.path
+                if not (was_free and attempts_left):
+                    raise
+        if file_id is None:
+            file_id = await master.write(user, lambda context: context.ids.file(context.tx, context.emit))
+        file = ReservedFile(file_id, replace(chosen, recursive=False), writer.length_bytes)
+        master.reserved.add(file, user, fence, holds_directory=writer.is_hidden)
+        info = messages.FileInfo(
+            fileId=file.id, path=chosen.path, ufsPath=ufs_path, blockSizeBytes=chosen.block_size_bytes
+        )
+        # Only here: the reply for a file that is created at once may come from the retry cache, long after its end.
+        if self.grants is not None:
+            info.grant = self.grants.for_new_block(file.block_ids[0], user)
+        return messages.CreateFilePResponse(fileInfo=info, onlyBlockId=file.block_ids[0], isDeferred=True)
+
+    async def _create_now(
+        self, user: str, request: CreateFileRequest, writer: Writer, protocol: CreateProtocol
+    ) -> messages.CreateFilePResponse:
+        """Journal a new file, with its blocks if the protocol says so."""
+        master, length_bytes, block_id = self._master, writer.length_bytes, None
+        if protocol is CreateProtocol.WITH_BLOCKS:
+            run = partial(
+                create_small_file.run, request=request, length_bytes=length_bytes, all_blocks=writer.links_blocks
+            )
+            try:
+                info, block_id = await master.write(user, run, (request.path,))
+            except StalePlan:  # it does need the under storage by now
+                return await self._create_now(user, request, writer, create_protocol.with_storage(writer))
+        else:
+            info = await master.change(user, request)
+        if protocol is CreateProtocol.BLOCKS_FOLLOW:
+            add = partial(
+                create_small_file.add_all_blocks, request=request, file_id=info.file_id, length_bytes=length_bytes
+            )
+            block_id = await master.write(user, add, (request.path,))
+        return messages.CreateFilePResponse(fileInfo=file_info_message(info), onlyBlockId=block_id)
+
+    async def _prepare_through(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
+        """Learn what is needed of the path of a file to be written through; return whether a bucket was asked for it.
+
+        A bucket decides when it gets the object. So a known file is replaced without a request, and it is only a reason
+        to refuse a new one if the bucket still has it.
+        """
+        with self._master.view(user) as context:
+            mount_id = context.mounts.mount_of(request.path).mount_id
+            is_known = create_file.has_stored_file(context, request)
+        is_bucket = self._master.under_storages.of_mount(mount_id).is_object_store
+        if is_bucket and is_known:
+            if not request.overwrite:
+                await self._targets.compare(request.path)
+            return not request.overwrite
+        is_current = await self._metadata.access(request.path, wanted, Descendants.NONE)
+        return (is_current or await self._load_stored(user, request, wanted)) and is_bucket
+
+    async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
+        """Load the under storage's file at a path if it may be unknown here; return whether the storage was asked.
+
+        Raises:   StorageFailed: the storage does not answer, so the new file could not be stored either.
+        """
+        with self._master.view(user) as context:
+            if not create_file.may_be_stored(context, request):
+                return False
+        try:
+            await self._metadata.load_path(request.path, wanted)
+        except StorageFailed as error:
+            raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
+        return True
+
+    async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
+        """Return whether the file to overwrite was never stored: another program's file may appear at its path.
+
+        Raises:   FileAlreadyExists: there is one already.  StorageFailed: the storage does not answer.
+        """
+        with self._master.view(user) as context:
+            if not create_file.may_hide_another(context, request):
+                return False
+        if not request.write_type.is_through:
+            return True  # another program's file is noticed when the new one is persisted
+        # Under the lock: the file may be about to get its name in the storage.
+        async with self._master.locks.hold((request.path,), LOCK_TIMEOUT_S):
+            await self._master.pipeline.submit(lambda batch: None)
+            with self._master.view(user) as context:
+                if not create_file.may_hide_another(context, request):
+                    return False
+                ufs_path = context.mounts.resolve(request.path).ufs_path
+            try:
+                found = await self._metadata.status_of(request.path)
+            except StorageFailed as error:
+                raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
+        if found is not None:
+            raise hidden_files.refusal(request.path, ufs_path)
+        return True
+
+    async def create_directory(self, request: Any, call: Call) -> Any:
+        wanted = requests.create_directory_request(request)
+        await self._sync(request, wanted.path, wanted.write_type)
+        await self._metadata.load_before_claim(wanted.path)
+        try:
+            with self._metadata.creating(wanted.path, is_directory=True):
+                await self._master.change(call.user, wanted)
+        except AccessDenied as refusal:
+            with self._master.view(call.user) as context:
+                if not lacks_only_write_permission(context, wanted.path):
+                    raise
+            # It needs none if it exists, and so far only the under storage may know that.
+            loading = requests.metadata_wanted(request.options.commonOptions)
+            try:
+                await self._metadata.load_missing(wanted.path, loading, even_if_absent=False)
+            except (FileDoesNotExist, InvalidPath):
+                raise refusal from None
+            await self._master.change(call.user, wanted)
+        return messages.CreateDirectoryPResponse()
+
+    async def get_new_block_id_for_file(
+        self, request: messages.GetNewBlockIdForFilePRequest, call: Call
+    ) -> messages.GetNewBlockIdForFilePResponse:
+        path = paths.parse(request.path)
+        file_id = request.options.fileId if request.options.HasField("fileId") else None
+        if file_id is None:
+            self._writers.check(path, call)
+        operation_id = call_id(request.options.commonOptions, call.user, "GetNewBlockIdForFile", path)
+        length_bytes = request.options.lengthBytes
+        block_id = await self._master.write(
+            call.user, lambda context: get_new_block_id.run(context, path, operation_id, file_id, length_bytes), (path,)
+        )
+        return messages.GetNewBlockIdForFilePResponse(id=block_id)
+
+    async def complete_file(self, request: messages.CompleteFilePRequest, call: Call) -> messages.CompleteFilePResponse:
+        wanted = requests.complete_file_request(request)
+        if wanted.file_id is None:
+            self._writers.check(wanted.path, call)
+        if wanted.file_id is not None and self._master.reserved.protects(wanted.file_id):
+            options = request.options
+            move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
+            await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
+            if move is not None and move.replaces_file:
+                self._overwritten.completed(move.new_path)
+            if move is not None:
+                self._metadata.wrote(move.new_path)
+        elif wanted.file_id is not None and self._targets.target_of(wanted.file_id, wanted.path) is not None:
+            move = requests.rename_request(request.options.nextRename)
+            await self._targets.complete(call.user, wanted, move)
+            self._metadata.wrote(move.new_path)
+        elif not await self._targets.complete_in_place(call.user, wanted):
+            await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
+        self._metadata.wrote(wanted.path)
+        self._writers.completed(wanted.path)
+        self._overwritten.completed(wanted.path)
+        return messages.CompleteFilePResponse(tookXattr=True) if wanted.xattr else messages.CompleteFilePResponse()
+
+    # --- moving and removing ---------------------------------------------------------------------------------------
+
+    async def rename(self, request: Any, call: Call) -> Any:
+        wanted = requests.rename_request(request)
+        metadata_wanted = requests.metadata_wanted(request.options.commonOptions)
+        is_heeded = wanted.replaces_file or wanted.completes_file
+        if not (is_heeded and self._master.is_done(wanted.operation_id)):  # by CompleteFile
+            await rename(self._master, self._metadata, call.user, wanted, metadata_wanted)
+        if wanted.replaces_file:
+            self._overwritten.completed(wanted.new_path)
+        return messages.RenamePResponse(replacedFile=True) if is_heeded else messages.RenamePResponse()
+
+    async def remove(self, request: Any, call: Call) -> Any:
+        wanted = requests.delete_request(request)
+        file_id = wanted.unfinished_id
+        if file_id is not None and self._master.give_up_reserved(file_id, wanted.path, call.user):
+            return messages.DeletePResponse()
+        is_awaited = not wanted.recursive and self._master.reserved.has_any_in(wanted.path)
+        if is_awaited and not self._master.is_done(wanted.operation_id):
+            raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
+        if wanted.alluxio_only:
+            self._metadata.dropping(wanted.path)
+        elif file_id is None:
+            await self._sync_deleted(request, wanted)
+            await self._keep_stored_version(call.user, wanted)
+        left = None if file_id is None else self._targets.left_by(file_id, wanted.path)
+        if wanted.is_key:
+            with self._master.view(call.user) as context:
+                wanted.is_key = features.is_on(context.tx, features.Feature.DELETED_KEYS)
+        if wanted.is_key:
+            await empty_prefixes.delete_key(self._master, call.user, wanted)
+        else:
+            await self._master.change(call.user, wanted)
+        if file_id is not None:
+            empty_prefixes.keep_after_failed_write(self._master, wanted.path)
+        if left is not None:  # the loser of a race reads the winner's file next
+            await self._targets.compare(left)
+        return messages.DeletePResponse()
+
+    async def _sync_deleted(self, request: Any, deletion: DeleteRequest) -> None:
+        """Compare a path that is to be deleted.
+
+        Under a maximum age, no earlier answer counts for a missing name or a whole tree: callers take "does not exist"
+        for success, and a new object would fail the deletion of its tree.
+        """
+        wanted = requests.metadata_wanted(request.options.commonOptions)
+        with self._master.view() as context:
+            always_asks = deletion.recursive or not get_status.exists(context, deletion.path)
+            inode = None if always_asks else lookup(context.tx, deletion.path).inode
+        if always_asks:
+            wanted = replace(wanted, loading=Loading.ALWAYS)
+        descendants = Descendants.ALL if deletion.recursive else Descendants.ONE
+        # The deletion of a folder's key only depends on whether the folder has any content.
+        lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
+        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists)
+
+    async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:
+        """Revert a LOST file instead of deleting it: the user sees a broken file, not the good version behind it.
+
+        Raises:   FailedPrecondition: it was reverted.  StorageFailed; AccessDenied.
+        """
+        with self._master.view(user) as context:
+            if not lost_files.would_delete_stored_version(context, request, self._is_readable):
+                return
+        if await lost_versions.revert(self._master, request.path):
+            raise FailedPrecondition(
+                f'"{request.path}" was not deleted. Its newest version was lost, and it now has its older version from '
+                "the under storage again. Delete it once more to remove that version, too."
+            )

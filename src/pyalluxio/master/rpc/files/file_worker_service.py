@@ -1,0 +1,171 @@
+"""`FileSystemMasterWorkerService` and its twin for job workers: requests of workers about the namespace."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence, Set
+from typing import Any
+
+from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
+from pyalluxio.master.ops import get_status, live_writers
+from pyalluxio.master.persist.persistence import Order, Persistence
+from pyalluxio.master.persist.pinned_files import PinnedFiles
+from pyalluxio.master.persist.publications import Publications
+from pyalluxio.master.persist.target_writes import TargetWrites
+from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs.attributes import of_object
+from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.local.nested_mounts import text_of
+from pyalluxio.wire.gen import common_pb2
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.server.handlers import Call
+
+SERVICE = "alluxio.grpc.file.FileSystemMasterWorkerService"
+JOB_SERVICE = "alluxio.grpc.file.FileSystemMasterJobService"
+
+INODE_TIMEOUT_S = 2.0
+# How many files a worker may ask about in one request; further ones count as needed.
+JUDGED_MAX = 10_000
+JUDGED_AT_ONCE = 500
+
+
+class FileSystemMasterWorkerService:
+    """Pinned files, mounts and statuses for workers, and files to persist for those that can."""
+
+    def __init__(
+        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, targets: TargetWrites
+    ) -> None:
+        self._master = master
+        self._persistence = persistence
+        self._pins = pins
+        self._targets = targets
+        self._publications = Publications(master)
+
+    def get_pinned_file_ids(self, request: Any, call: Call) -> Any:
+        """Return the files whose blocks must not be evicted: pinned ones, and those still to be persisted.
+
+        A Python worker sends the version of the list that it knows, and gets the changes since then, or a part of the
+        list. It also asks about files that its clients wrote.
+        """
+        if request.askedFileIds:
+            if request.needsRoom:
+                self._persistence.end_holds(request.askedFileIds[:JUDGED_MAX])
+            return self._judge(request.askedFileIds, frozenset(request.writtenFileIds))
+        if not request.HasField("listId"):
+            return self._pins.whole()
+        if request.HasField("nextFileId"):
+            return self._pins.part_from(request.nextFileId)
+        return self._pins.changes_since(request.listId, request.version) or self._pins.part_from(0)
+
+    async def _judge(self, file_ids: Sequence[int], received: Set[int]) -> Any:
+        """Return which files a worker may evict, since they are deleted or stored, and which are still being written.
+
+        received  files whose blocks the worker is receiving: their writers are alive
+        """
+        answer = messages.GetPinnedFileIdsPResponse()
+        renewed: list[int] = []
+        for start in range(0, min(len(file_ids), JUDGED_MAX), JUDGED_AT_ONCE):
+            with self._master.view() as context:
+                for file_id in file_ids[start : start + JUDGED_AT_ONCE]:
+                    inode = context.tx.get(INODES, file_id)
+                    if inode is None and self._master.reserved.protects(file_id):
+                        answer.unfinishedFileIds.append(file_id)
+                    elif inode is None or inode.persistence_state == PERSISTED:
+                        answer.evictableFileIds.append(file_id)
+                    elif not inode.completed:
+                        answer.unfinishedFileIds.append(file_id)
+                        if file_id in received and live_writers.needs_renewal(context, inode):
+                            renewed.append(file_id)
+                    elif self._persistence.is_under_way(file_id):
+                        answer.isPersisting = True
+            await asyncio.sleep(0)
+        if renewed:
+            await self._master.write(None, lambda context: live_writers.received(context, renewed))
+        return answer
+
+    def get_file_info(self, request: Any, call: Call) -> Any:
+        with self._master.view(call.user) as context:
+            info = get_status.by_id(context, request.fileId)
+        return messages.GetFileInfoPResponse(fileInfo=file_info_message(info))
+
+    async def get_ufs_info(self, request: Any, call: Call) -> Any:
+        """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
+        if request.options.HasField("publication"):
+            step = request.options.publication
+            written = self._targets if step.targetUfsPath else self._publications
+            reply = await (self._persistence.direct if step.isPersisted else written).answer(request.mountId, step)
+            return messages.GetUfsInfoPResponse(publication=reply)
+        with self._master.view(call.user) as context:
+            mount = context.mounts.by_id(request.mountId)
+        if mount is None:
+            return messages.GetUfsInfoPResponse(ufsInfo=messages.UfsInfo())
+        options = messages.MountPOptions(
+            readOnly=mount.read_only, shared=mount.shared, properties=dict(mount.properties)
+        )
+        inode = await self._inode_of(mount.mount_id)
+        storage = self._master.under_storages.of_mount(mount.mount_id)
+        inside = storage.mounts_for_others() if isinstance(storage, MountedFolder) else None
+        mounts = None if inside is None else text_of(inside)
+        return messages.GetUfsInfoPResponse(
+            ufsInfo=messages.UfsInfo(uri=mount.ufs_uri, properties=options, inode=inode, mounts=mounts)
+        )
+
+    async def _inode_of(self, mount_id: int) -> int | None:
+        """Return the inode by which workers identify a mounted folder; None if it is not a folder, or too slow."""
+        storage = self._master.under_storages.of_mount(mount_id)
+        if not isinstance(storage, LocalUfs):
+            return None
+        asking = asyncio.create_task(storage.inode_for_others())
+        # A storage that hangs here may work on the worker. The waiting thread cannot be stopped.
+        await asyncio.wait({asking}, timeout=INODE_TIMEOUT_S)
+        return asking.result() if asking.done() else None
+
+    async def file_system_heartbeat(self, request: Any, call: Call) -> Any:
+        fingerprints = list(request.options.persistedFileFingerprints)
+        if len(fingerprints) != len(request.persistedFiles):
+            fingerprints = [""] * len(request.persistedFiles)
+        persisted = dict(zip(request.persistedFiles, fingerprints, strict=True))
+        failed = dict(zip(request.options.failedFiles, request.options.failures, strict=False))
+        orders = await self._persistence.heartbeat(request.workerId, persisted, failed)
+        files = [_persist_file(order) for order in orders]
+        return messages.FileSystemHeartbeatPResponse(
+            command=messages.FileSystemCommand(
+                commandType=common_pb2.Persist,
+                commandOptions=messages.FileSystemCommandOptions(
+                    persistOptions=messages.PersistCommandOptions(persistFiles=files)
+                ),
+            )
+        )
+
+
+def _persist_file(order: Order) -> Any:
+    inode = order.inode
+    info = messages.FileInfo(
+        mountId=order.mount_id,
+        length=inode.length_bytes,
+        owner=inode.owner,
+        group=inode.group,
+        mode=inode.mode,
+        xattr=of_object(inode.xattr),
+    )
+    if order.ufs_path:
+        info.ufsPath = order.ufs_path
+    return messages.PersistFile(
+        fileId=order.file_id, blockIds=order.block_ids, tempUfsPath=order.temp_ufs_path, fileInfo=info
+    )
+
+
+class FileSystemMasterJobService:
+    """The two calls of job workers, handled like those of workers."""
+
+    def __init__(self, workers: FileSystemMasterWorkerService) -> None:
+        self._workers = workers
+
+    def get_file_info(self, request: Any, call: Call) -> Any:
+        return self._workers.get_file_info(request, call)
+
+    async def get_ufs_info(self, request: Any, call: Call) -> Any:
+        return await self._workers.get_ufs_info(request, call)

@@ -1,0 +1,57 @@
+"""`HoldService`: mounts name the files that they have open, and find the blocks of those that were deleted since."""
+
+from __future__ import annotations
+
+from array import array
+from functools import partial
+
+from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidArgument
+from pyalluxio.master.blocks.block_master import BlockMaster
+from pyalluxio.master.blocks.holds import HeldFile
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.ops import checks
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.state.acl import READ
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.gen import hold_pb2 as pb
+from pyalluxio.wire.holds import FILES_MAX
+from pyalluxio.wire.server.handlers import Call
+
+
+class HoldService:
+    def __init__(self, master: FileSystemMaster, blocks: BlockMaster) -> None:
+        self._master = master
+        self._blocks = blocks
+
+    def hold_files(self, request: pb.HoldFilesRequest, call: Call) -> pb.HoldFilesResponse:
+        if len(request.fileIds) > FILES_MAX:
+            raise InvalidArgument(f"HoldFiles names {len(request.fileIds)} files; the limit is {FILES_MAX}.")
+        user, now_ms = users.text_of(call.user), self._blocks.clock.now_ms()
+        with self._master.view(call.user) as context:
+            readable = partial(_readable, context)
+            unheld = self._blocks.holds.replace(user, request.holderId, request.fileIds, readable, now_ms)
+        self._blocks.free_unheld(unheld)
+        return pb.HoldFilesResponse()
+
+    def get_deleted_file(self, request: pb.GetDeletedFileRequest, call: Call) -> pb.GetDeletedFileResponse:
+        file = self._blocks.holds.file_of(users.text_of(call.user), request.fileId)
+        with self._master.view(call.user) as context:
+            if file is None or context.tx.get(INODES, request.fileId) is not None:
+                raise FileDoesNotExist(f"File {request.fileId} is not a deleted file that this user has kept open.")
+        response = pb.GetDeletedFileResponse(lengthBytes=file.length_bytes, blockBytes=file.block_size_bytes)
+        for index, block_id in enumerate(file.block_ids):
+            length = min(file.block_size_bytes, file.length_bytes - index * file.block_size_bytes)
+            response.blocks.add(blockId=block_id, length=length, locations=self._blocks.locations(block_id))
+        return response
+
+
+def _readable(context: ReadContext, file_id: int) -> HeldFile | None:
+    inode = context.tx.get(INODES, file_id)
+    if inode is None or inode.is_directory or not inode.completed:
+        return None
+    try:
+        checks.check_file(context, file_id, READ)
+    except AccessDenied:
+        return None
+    return HeldFile(inode.length_bytes, inode.block_size_bytes, array("q", inode.block_ids))

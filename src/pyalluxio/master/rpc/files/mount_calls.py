@@ -1,0 +1,136 @@
+"""The calls that change mount points and whole under storages."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Any
+
+from pyalluxio import path as paths
+from pyalluxio.conf.masked import masked, shown_option
+from pyalluxio.errors import AccessDenied, AlluxioError
+from pyalluxio.journal.entries import UfsMode
+from pyalluxio.master.namespace.freshness import max_ages
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import checks, mount, unmount
+from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops.mount import MountRequest
+from pyalluxio.master.ops.unmount import NotPersistedYet
+from pyalluxio.master.rpc.files.call_ids import call_id
+from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.server.handlers import Call
+
+log = logging.getLogger(__name__)
+
+SPACE_TIMEOUT_S = 5.0
+UNMOUNT_WAIT_S = 10.0
+UNMOUNT_POLL_S = 0.5
+
+_MODES = {
+    messages.NO_ACCESS: UfsMode.NO_ACCESS,
+    messages.READ_ONLY: UfsMode.READ_ONLY,
+    messages.READ_WRITE: UfsMode.READ_WRITE,
+}
+
+
+class MountCalls:
+    """Part of `FileSystemMasterClientService`."""
+
+    _master: FileSystemMaster
+    _metadata: Metadata
+
+    async def mount(self, request: Any, call: Call) -> Any:
+        wanted = _mount_request(request, "Mount", call, request.ufsPath, remount=request.options.remount)
+        if self._master.is_done(wanted.operation_id):
+            return messages.MountPResponse()
+        await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE, lists=False)
+        operation = Operation(mount.plan, mount.run, is_long=True)
+        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
+        self._metadata.absent.forget(wanted.path)
+        return messages.MountPResponse()
+
+    async def update_mount(self, request: Any, call: Call) -> Any:
+        wanted = _mount_request(request, "UpdateMount", call, "")
+        operation = Operation(mount.plan_update, mount.run_update)
+        await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
+        return messages.UpdateMountPResponse()
+
+    async def unmount(self, request: Any, call: Call) -> Any:
+        """Unmount, after waiting for files that are being persisted."""
+        path = paths.parse(request.alluxioPath)
+        operation_id = call_id(request.options.commonOptions, call.user, "Unmount", path)
+        end_s = asyncio.get_running_loop().time() + UNMOUNT_WAIT_S
+        while True:
+            try:
+                dropped = await self._master.write_long(
+                    call.user, path, lambda context: unmount.run(context, path, operation_id)
+                )
+                if dropped:
+                    log.warning("%s was unmounted. %s", path, dropped)
+                return messages.UnmountPResponse(dropped=dropped)
+            except NotPersistedYet:
+                if asyncio.get_running_loop().time() >= end_s:
+                    raise
+            # Not under the lock: persisted files need the lock to get their final name.
+            await asyncio.sleep(UNMOUNT_POLL_S)
+
+    async def get_mount_table(self, request: Any, call: Call) -> Any:
+        with self._master.view(call.user) as context:
+            mounts = mount.mount_table(context)
+        asks_storage = not request.HasField("checkUfs") or request.checkUfs
+        points = await asyncio.gather(*(self._mount_point(info, asks_storage) for info in mounts))
+        return messages.GetMountTablePResponse(
+            mountPoints={info.path: point for info, point in zip(mounts, points, strict=True)}
+        )
+
+    async def _mount_point(self, info: MountInfo, asks_storage: bool) -> Any:
+        point = messages.MountPointInfo(
+            ufsUri=masked(info.ufs_uri),
+            ufsType="",
+            readOnly=info.read_only,
+            properties={key: shown_option(key, value) for key, value in info.properties},
+            shared=info.shared,
+            mountId=info.mount_id,
+            ufsCapacityBytes=-1,
+            ufsUsedBytes=-1,
+        )
+        if asks_storage:
+            try:
+                ufs = self._master.under_storages.of_mount(info.mount_id)
+                point.ufsType = ufs.type_name
+                async with asyncio.timeout(SPACE_TIMEOUT_S):
+                    point.ufsCapacityBytes, point.ufsUsedBytes = await ufs.space()
+            except (AlluxioError, TimeoutError) as error:
+                # The table is needed most when a storage is down: its space is shown as -1, "unknown", as in 2.9.
+                log.warning("The space of %s is unknown: %s", info.ufs_uri, error or "no answer in time")
+        return point
+
+    def reverse_resolve(self, request: Any, call: Call) -> Any:
+        with self._master.view(call.user) as context:
+            path = context.mounts.reverse(request.ufsUri)
+            if not checks.may_know(context, context.mounts.mount_of(path).path):
+                raise AccessDenied(f"user={context.user} may not list the mount point of {masked(request.ufsUri)}.")
+            return messages.ReverseResolvePResponse(alluxioPath=path)
+
+    async def update_ufs_mode(self, request: Any, call: Call) -> Any:
+        mode = _MODES[request.options.ufsMode] if request.options.HasField("ufsMode") else UfsMode.READ_WRITE
+        await self._master.write(call.user, lambda context: mount.set_ufs_mode(context, request.ufsPath, mode))
+        return messages.UpdateUfsModePResponse()
+
+
+def _mount_request(request: Any, name: str, call: Call, ufs_uri: str, *, remount: bool = False) -> MountRequest:
+    options = request.options
+    path = paths.parse(request.alluxioPath)
+    max_ages.check_options(dict(options.properties))
+    return MountRequest(
+        path=path,
+        ufs_uri=ufs_uri,
+        read_only=options.readOnly,
+        shared=options.shared,
+        properties=dict(options.properties),
+        remount=remount,
+        operation_id=call_id(options.commonOptions, call.user, name, path),
+    )

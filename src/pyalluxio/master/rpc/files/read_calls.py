@@ -1,0 +1,448 @@
+"""The calls that read the namespace, and load missing paths from the under storage.
+
+A status call that finds its path replies in the same step of the event loop; it only becomes a task if it has to load
+or compare metadata first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.errors import FileDoesNotExist, InvalidPath
+from pyalluxio.fairness.turns import is_server_shared
+from pyalluxio.master.namespace.calls import lost_versions
+from pyalluxio.master.namespace.calls.consistency import Consistency
+from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
+from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.sync_times import END
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops import checks, get_status, list_status
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.list_status import ListRequest, PartialList, PartialListRequest
+from pyalluxio.master.ops.lost_files import HidesStoredVersion
+from pyalluxio.master.rpc.files import file_requests as requests
+from pyalluxio.master.rpc.files import info_bytes, key_pages
+from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message
+from pyalluxio.master.rpc.files.info_bytes import InfoBytes
+from pyalluxio.master.rpc.security.grant_service import GrantService
+from pyalluxio.master.state.acl import READ
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.ufs.key_order import LAST, before_by_name, just_before
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.server.handlers import Call
+
+NEVER, ONCE, ALWAYS = messages.NEVER, messages.ONCE, messages.ALWAYS
+MakeInfo = Callable[..., bytes]
+# Statuses of files with many blocks are large; clients refuse messages of more than some MB.
+MESSAGE_BYTES_MAX = 3 << 20
+LOCKS_REPORTED_MAX = 1000
+# Statuses that a listing reads in one step while other users have calls.
+SHARED_PAGE_INFOS = 25
+REASON_MAX = 1000  # characters
+
+
+class ReadCalls:
+    """Part of `FileSystemMasterClientService`."""
+
+    _master: FileSystemMaster
+    _metadata: Metadata
+    _infos: InfoBytes
+    _objects: ObjectAttributes
+    grants: GrantService | None = None  # in secure mode
+
+    # --- one path --------------------------------------------------------------------------------------------------
+
+    def get_status(self, request: Any, call: Call) -> Any:
+        path = paths.parse(request.path)
+        options = request.options
+        reply = self._young_status(path, options, call)
+        if options.withObjectAttributes and (asyncio.iscoroutine(reply) or self._lacks_attributes(path, options)):
+            return self._described_status(reply, path, options, call)
+        return reply
+
+    def _lacks_attributes(self, path: str, options: Any) -> bool:
+        with self._master.view() as context:
+            ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+            return self._objects.are_due(context, path, again=options.withObjectTags or not ages.known_s)
+
+    async def _described_status(self, reply: Any, path: str, options: Any, call: Call) -> Any:
+        """Return a status with the attributes that the file has in its bucket; `reply` is the one without them."""
+        if asyncio.iscoroutine(reply):
+            reply = await reply
+        if not self._lacks_attributes(path, options):
+            return reply
+        reader = _reader(path, options, call)
+        by_reading = None if reader is None else partial(self._metadata.first_reads.describe, reader=reader)
+        await self._objects.load(path, with_tags=options.withObjectTags, by_reading=by_reading)
+        data = self._status(path, options, call)
+        return messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data  # not for reuse
+
+    def _young_status(self, path: str, options: Any, call: Call) -> Any:
+        wanted = _wanted(options)
+        try:
+            data = self._status(path, options, call, wanted)
+        except HidesStoredVersion:
+            return self._reverted_status(path, options, call)
+        except (FileDoesNotExist, InvalidPath):
+            data = None  # absence has a shorter maximum age, or was never checked
+        if data is not None:
+            return data
+        self._master.check_reach(call.user, path)
+        reader = _reader(path, options, call)
+        if reader is not None and options.takesContent and not options.withObjectAttributes:
+            return self._status_or_worker(reader, replace(wanted, reader=reader), options, call)
+        return self._synced_status(path, replace(wanted, reader=reader), options, call)
+
+    async def _status_or_worker(self, reader: Reader, wanted: Wanted, options: Any, call: Call) -> Any:
+        """Return a status, or the worker that looks up the file as soon as it is asked; the load then continues."""
+        early: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+
+        def reply_early(block_id: int, address: Any) -> None:
+            if not early.done():
+                self._metadata.first_reads.note_early_reply(reader.path, status)
+                grant = None if self.grants is None else self.grants.for_first_read(block_id, call.user)
+                early.set_result(
+                    messages.GetStatusPResponse(lookedUpBlockId=block_id, lookedUpAt=address, lookedUpGrant=grant)
+                )
+
+        reader.on_request = reply_early
+        status = self._metadata.revalidation.start(
+            self._synced_status(reader.path, wanted, options, call), "first-read"
+        )
+        status.add_done_callback(lambda _: status.cancelled() or status.exception())  # the caller may be gone
+        await asyncio.wait((early, status), return_when=asyncio.FIRST_COMPLETED)
+        if status.cancelled():
+            raise self._master.not_serving()
+        return early.result() if early.done() else status.result()
+
+    def _status(self, path: str, options: Any, call: Call, if_young: Wanted | None = None) -> Any:
+        """Return the status of a path; with `if_young`, None if it is too old for that access."""
+        has_mode = options.HasField("accessMode")
+        opens = has_mode and bool(bits_of(options.accessMode) & READ)
+        make: MakeInfo = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
+        if self.grants is not None and (opens or options.HasField("willRead")):
+            make = partial(self.grants.granted_info, make, call.user)
+        with self._master.view(call.user, make) as context:
+            if if_young is None:
+                ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
+            elif (young := self._metadata.use_status(context, path, if_young)) is None:
+                return None
+            else:
+                ages = young
+            data: bytes = get_status.run(context, path, opens=opens)
+        if ages.may_reuse:
+            return data
+        reply = messages.GetStatusPResponse.FromString(data)  # the reply cache keeps only serialized replies
+        reply.fileInfo.isVolatile = True
+        return reply
+
+    def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
+        """Return the status of a file that is being opened, and record the access."""
+        self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
+        return self._infos.make(context, inode, path, exclude_mount_info=exclude_mount_info)
+
+    async def _synced_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
+        if options.confirmsAbsence or options.withObjectAttributes or options.HasField("accessMode"):
+            is_answered = await self._metadata.access_to_open(path, wanted, may_be_directory=options.confirmsAbsence)
+        else:
+            is_answered = await self._metadata.access(path, wanted, Descendants.NONE)
+        try:
+            return self._status(path, options, call)
+        except HidesStoredVersion:
+            return await self._reverted_status(path, options, call)
+        except InvalidPath:
+            self._master.clashes.suspect_file_above(path)
+            raise
+        except FileDoesNotExist:
+            if is_answered or options.loadMetadataType == NEVER:
+                raise
+            return await self._loaded_status(path, wanted, options, call)
+
+    async def _reverted_status(self, path: str, options: Any, call: Call) -> Any:
+        """Open a LOST file that the periodic check has not reverted: it runs only every few minutes."""
+        await lost_versions.revert(self._master, path)
+        return self._status(path, options, call)
+
+    async def _loaded_status(self, path: str, wanted: Wanted, options: Any, call: Call) -> Any:
+        await self._metadata.load_missing(path, wanted, even_if_absent=options.loadMetadataType == ALWAYS)
+        return self._status(path, options, call)
+
+    async def exists(self, request: Any, call: Call) -> Any:
+        try:
+            path = paths.parse(request.path)
+        except InvalidPath:
+            return messages.ExistsPResponse(exists=False)
+        options = request.options
+        wanted = _wanted(options)
+        try:
+            was_synced = await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
+            if self._exists(path, call):
+                return messages.ExistsPResponse(exists=True)
+            if was_synced or options.loadMetadataType == NEVER:
+                return messages.ExistsPResponse(exists=False)
+            await self._metadata.load_missing(path, wanted, even_if_absent=options.loadMetadataType == ALWAYS)
+        except (FileDoesNotExist, InvalidPath):
+            return messages.ExistsPResponse(exists=False)
+        return messages.ExistsPResponse(exists=self._exists(path, call))
+
+    def _exists(self, path: str, call: Call) -> bool:
+        with self._master.view(call.user) as context:
+            return get_status.exists(context, path)
+
+    def get_file_path(self, request: Any, call: Call) -> Any:
+        # A worker asks for the file of any block that it has.
+        with self._master.view(None if call.identity.is_node else call.user) as context:
+            return messages.GetFilePathPResponse(path=get_status.file_path(context, request.fileId))
+
+    def check_access(self, request: Any, call: Call) -> Any:
+        path, bits = paths.parse(request.path), bits_of(request.options.bits)
+        if self._metadata.first_reads.uncommitted(path):
+            return self._access_once_committed(path, bits, call)
+        return self._checked_access(path, bits, call)
+
+    async def _access_once_committed(self, path: str, bits: int, call: Call) -> Any:
+        await self._metadata.first_reads.until_committed(path)
+        return self._checked_access(path, bits, call)
+
+    def _checked_access(self, path: str, bits: int, call: Call) -> Any:
+        with self._master.view(call.user) as context:
+            checks.existing(context, path, bits=bits)
+        return messages.CheckAccessPResponse()
+
+    async def check_consistency(self, request: Any, call: Call) -> Any:
+        path = paths.parse(request.path)
+        wanted = requests.metadata_wanted(request.options.commonOptions)
+        options = request.options
+        descendants = Descendants(options.descendants) if options.HasField("descendants") else Descendants.ALL
+        was_synced = await self._metadata.access(path, wanted, descendants)
+        consistency = Consistency(self._master, self._metadata)
+        found = await consistency.check(call.user, path, descendants, lists_unknown=not was_synced)
+        return messages.CheckConsistencyPResponse(inconsistentPaths=found.differing, directories=found.unchecked)
+
+    def get_state_lock_holders(self, request: Any, call: Call) -> Any:
+        """Return the operations that have locks on paths, and those that wait for one.
+
+        2.9 has one lock on the whole state; here a backup reads a snapshot. Only superusers see the paths.
+        """
+        self._master.check_serving()
+        with self._master.view(call.user) as context:
+            may_see = checks.is_administrator(context)
+        now_s = asyncio.get_running_loop().time()
+        return messages.GetStateLockHoldersPResponse(
+            threads=[
+                f"{'holds' if lock.is_granted else 'waits for'} {', '.join(lock.paths) if may_see else 'a path'}, "
+                f"{now_s - lock.asked_s:.1f} s"
+                for lock in islice(self._master.locks.all(), LOCKS_REPORTED_MAX)
+            ]
+        )
+
+    async def needs_sync(self, request: Any, call: Call) -> Any:
+        """Make the next access to the path compare it with the under storage."""
+        self._master.check_serving()
+        path = paths.parse(request.path)
+        if self._master.settings.is_secure:
+            with self._master.view(call.user) as context, suppress(FileDoesNotExist):
+                checks.existing(context, path, bits=READ)
+        self._metadata.declare_stale(path)
+        return messages.NeedsSyncResponse()
+
+    # --- listings --------------------------------------------------------------------------------------------------
+
+    async def list_status(self, request: Any, call: Call) -> AsyncIterator[Any]:
+        wanted = requests.list_request(request)
+        unanswered = await self._prepare_listing(wanted.path, wanted.recursive, request.options, call)
+        if unanswered:
+            yield messages.ListStatusPResponse(unanswered=unanswered[0][:REASON_MAX])
+        if request.options.loadMetadataOnly:
+            with self._master.view() as context:
+                if lookup(context.tx, wanted.path).inode is None:
+                    raise FileDoesNotExist.at(wanted.path)
+            return
+        cursor: list_status.Cursor | None = None
+        count_max = self._master.settings.listing_infos
+        message = ListingMessage(min(count_max, request.options.messageLength or count_max))
+        is_volatile = self._is_volatile(wanted, request.options)
+        make: MakeInfo = info_bytes.volatile if is_volatile else self._infos.make
+        while True:
+            with self._master.view(call.user, make) as context:
+                page = list_status.page(
+                    context, wanted, cursor, SHARED_PAGE_INFOS if is_server_shared() else list_status.PAGE_INFOS
+                )
+                listed = lookup(context.tx, wanted.path).inode if cursor is None else None
+                if listed is not None and listed.is_directory:
+                    self._master.access_times.note(listed.id, listed.last_accessed_ms, context.now_ms)
+                    # Each status would be evicted before its next use.
+                    if listed.child_count > info_bytes.CAPACITY and not is_volatile:
+                        make = info_bytes.uncached
+            for info in page.infos:
+                full = message.add(info)
+                if full:
+                    yield full
+            if page.cursor is None:
+                break
+            cursor = page.cursor
+            await asyncio.sleep(0)  # other calls must not wait for the whole listing of a large directory
+        if message.parts:
+            yield message.take()
+
+    async def list_status_partial(self, request: Any, call: Call) -> Any:
+        if request.options.HasField("keys"):
+            return await self._list_keys(paths.parse(request.path), request.options.keys, request.options.options, call)
+        wanted = requests.partial_list_request(request)
+        found = await self._batch_by_pages(wanted, request.options.options, call)
+        if found is None:
+            await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
+            with self._master.view(call.user) as context:
+                found = list_status.partial(context, wanted)
+        reply = messages.ListStatusPartialPResponse(
+            fileInfos=[file_info_message(info) for info in found.infos],
+            isTruncated=found.is_truncated,
+            fileCount=found.file_count,
+        )
+        if self._is_volatile(wanted, request.options.options):
+            for info in reply.fileInfos:
+                info.isVolatile = True
+        return reply
+
+    def _is_volatile(self, request: ListRequest, options: Any) -> bool:
+        """Return whether a listing may show a path whose status clients must not reuse."""
+        descendants = Descendants.ALL if request.recursive else Descendants.ONE
+        ages_at, wanted = self._metadata.revalidation.ages_at, _wanted(options)
+        with self._master.view() as context:
+            tops = [request.path, *(mount.path for mount in context.mounts.below(request.path) if request.recursive)]
+            return not all(ages_at(context, top, wanted, descendants)[0].may_reuse for top in tops)
+
+    async def _batch_by_pages(self, request: PartialListRequest, options: Any, call: Call) -> PartialList | None:
+        """Return a batch of a directory's children, for which the storage lists only the pages that it reaches.
+
+        None: the whole listing is needed. So it is for the first batch of an unknown directory, which reports its size.
+        """
+        wanted = _wanted(options)
+        with self._master.view(call.user) as context:
+            start = _name_before(context, request)
+            ages, _ = self._metadata.revalidation.ages_at(context, request.path, wanted, Descendants.ONE)
+        if start is None or ages is IMMUTABLE:
+            return None
+        upto: str | None = max(start, just_before(request.prefix[1:]))
+        while upto is not None:
+            upto = await self._metadata.access_page(request.path, upto, wanted, recursive=False)
+            with self._master.view(call.user) as context:
+                found = list_status.partial(context, request)
+            if upto is not None and upto >= _position_needed(request, found, start):
+                return found
+        return None
+
+    async def _list_keys(self, path: str, keys: Any, options: Any, call: Call) -> Any:
+        """Return a page of keys.
+
+        Raises:   StorageFailed: a directory was never listed, and its under storage does not answer.
+        """
+        request, wanted = key_pages.request_of(path, keys, recursive=options.recursive), _wanted(options)
+        load = partial(self._load_listing, path, False, wanted, options, call)
+        found = await key_pages.page(self._master, self._metadata, call.user, request, wanted, load)
+        return messages.ListStatusPartialPResponse(keys=key_pages.message_of(found, keys))
+
+    async def _prepare_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
+        """Compare or load the metadata of a listing if due; return the reasons why it may be old.
+
+        Raises:   StorageFailed: it would be incomplete.
+        """
+        wanted = _wanted(options)
+        descendants = Descendants.ALL if recursive else Descendants.ONE
+        if not await self._metadata.access(path, wanted, descendants) and options.loadMetadataType != NEVER:
+            await self._load_listing(path, recursive, wanted, options, call)
+        return wanted.unanswered
+
+    async def _load_listing(self, path: str, recursive: bool, wanted: Wanted, options: Any, call: Call) -> None:
+        """Load the directories of a listing that were never loaded. Raises StorageFailed."""
+        always = options.loadMetadataType == ALWAYS
+        with self._master.view(call.user) as context:
+            inode = lookup(context.tx, path).inode
+        if inode is None:
+            await self._metadata.load_missing(path, wanted, even_if_absent=always)
+        elif inode.is_directory and inode.direct_children_loaded and not recursive and not always:
+            return
+        await self._metadata.load_children(
+            path, wanted, recursive=recursive, always=always or options.disableAreDescendantsLoadedCheck
+        )
+
+
+def _wanted(options: Any) -> Wanted:
+    """Return how a call with a type of loading uses the under storage."""
+    wanted = requests.metadata_wanted(options.commonOptions)
+    return wanted if options.loadMetadataType == ONCE else replace(wanted, loading=Loading(options.loadMetadataType))
+
+
+def _reader(path: str, options: Any, call: Call) -> Reader | None:
+    """Return the caller of GetStatus if it reads the file next. Official clients ask with the mode READ for that."""
+    opens = options.HasField("accessMode") and bool(bits_of(options.accessMode) & READ)
+    if not (options.willRead if options.HasField("willRead") else opens):
+        return None
+    return Reader(path, call.user, options.readsWhole, options.withObjectAttributes)
+
+
+def _name_before(context: ReadContext, request: PartialListRequest) -> str | None:
+    """Return the name of the child after which a batch begins, "" for the first; None if pages do not help."""
+    if request.recursive or request.offset_count or "/" in request.prefix[1:] or "." in request.prefix[1:2]:
+        return None
+    try:
+        directory = lookup(context.tx, request.path).inode
+    except InvalidPath:
+        return None
+    if directory is None or not directory.is_directory:
+        return None
+    name = (request.start_after or "").removeprefix(request.path.rstrip("/") + "/")
+    if request.offset_id is not None:
+        child = context.tx.get(INODES, request.offset_id)
+        name = child.name if child is not None and child.parent_id == directory.id else ""
+    if "/" in name or name in (".", ".."):
+        return None
+    return name if name or request.prefix[1:] or directory.direct_children_loaded else None
+
+
+def _position_needed(request: PartialListRequest, batch: PartialList, start: str) -> str:
+    """Return up to which position the storage must have been listed for a batch to be right."""
+    if not batch.is_truncated:
+        return request.prefix[1:] + LAST if request.prefix[1:] else END
+    last = batch.infos[-1].name if batch.infos else start
+    # Batches are sorted by name, and the storage by key: there, a directory `a` comes after the file `a-b`.
+    return max((f"{name}/" for name in before_by_name(last) if name > start), default=last)
+
+
+class ListingMessage:
+    """Serialized statuses for one message of bounded count and size; a single status may exceed the size."""
+
+    __slots__ = ("_count_max", "_size", "_size_max", "parts")
+
+    def __init__(self, count_max: int, size_max: int = MESSAGE_BYTES_MAX) -> None:
+        self._count_max = count_max
+        self._size_max = size_max
+        self._size = 0
+        self.parts: list[bytes] = []
+
+    def add(self, data: bytes) -> bytes:
+        """Add a status; return the previous message if it was full, else b""."""
+        is_full = len(self.parts) >= self._count_max or self._size + len(data) > self._size_max
+        full = self.take() if self.parts and is_full else b""
+        self.parts.append(data)
+        self._size += len(data)
+        return full
+
+    def take(self) -> bytes:
+        """Return the current message, and begin the next."""
+        message = b"".join(self.parts)
+        self.parts, self._size = [], 0
+        return message

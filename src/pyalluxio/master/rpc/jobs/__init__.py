@@ -1,0 +1,1 @@
+"""The job services: ours, and that of Alluxio 2.9."""

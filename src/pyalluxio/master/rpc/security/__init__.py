@@ -1,0 +1,1 @@
+"""Logins, grants, the admission of nodes, and the audit log."""

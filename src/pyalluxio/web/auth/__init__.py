@@ -1,0 +1,1 @@
+"""Who visits a page, and what the visitor may see and do."""

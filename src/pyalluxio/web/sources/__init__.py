@@ -1,0 +1,1 @@
+"""Where pages get their data: this process, other masters, logs and files."""

@@ -1,0 +1,1 @@
+"""Who is calling: logins, certificates, users, groups and grants."""

@@ -1,0 +1,1 @@
+"""The bytes of blocks in messages, and their checksums."""

@@ -1,0 +1,1 @@
+"""The calling side: channels to servers, also after a fork or a changed address."""

@@ -1,0 +1,1 @@
+"""Java's serialized objects, in which official programs describe jobs."""

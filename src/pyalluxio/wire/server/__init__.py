@@ -1,0 +1,1 @@
+"""The serving side: ports, engines, and the one dispatcher that calls the handlers."""

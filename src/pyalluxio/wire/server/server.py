@@ -1,0 +1,188 @@
+"""A gRPC server for a table of handlers, on one of two engines.
+
+`asyncio` (`http2`) is the default, and the only one that keeps to a `Budget` for the memory of all calls. `grpcio`
+limits each message, and the connections. Both serve TLS, both pass their calls to the same `Dispatcher`, and the tests
+of the wire run on both. Python clients make their unary calls on a second port, see `direct`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Sequence
+
+from pyalluxio.errors import ConfigurationError
+from pyalluxio.fairness.turns import Turns
+from pyalluxio.wire.auth.sasl import ChannelRegistry
+from pyalluxio.wire.budget import Budget
+from pyalluxio.wire.links.call_frames import Offer
+from pyalluxio.wire.server import own_user, sasl_service
+from pyalluxio.wire.server.access import NODE, Access, rule_of
+from pyalluxio.wire.server.call_shares import CallShares
+from pyalluxio.wire.server.call_times import CallTimes
+from pyalluxio.wire.server.direct_port import DirectPort
+from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
+from pyalluxio.wire.server.engine import Engine, Gate, ServerOptions
+from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
+
+log = logging.getLogger(__name__)
+
+ASYNCIO = "asyncio"
+GRPCIO = "grpcio"
+# Another name for ASYNCIO, which configuration files of version 0.2 may contain.
+NATIVE = "native"
+STALE_CHECK_INTERVAL_S = 3600.0
+BUDGET_TICK_S = 1.0
+
+
+class Server:
+    """One RPC port, and the direct port that it offers."""
+
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        handlers: Sequence[Handler],
+        *,
+        authenticator: Authenticator | None = None,
+        engine: str = ASYNCIO,
+        options: ServerOptions | None = None,
+        on_fatal: Fatal = None,
+        times: CallTimes | None = None,
+        direct_port: int | None = None,
+        shared_logins: SharedLogins | None = None,
+        access: Access | None = None,
+    ) -> None:
+        """
+        times        counts the calls
+        direct_port  for direct calls, 0: any free one; None: there is none, as without authentication
+        shared_logins  those of other processes on the same port
+        access       enforces the rules of the RPCs in secure mode; without it, no caller is a superuser
+        """
+        self._direct_port = direct_port
+        self.direct: DirectPort | None = None
+        self.offer: Offer | None = None
+        self._host = host
+        self._requested_port = port
+        self.port = 0
+        self.authenticator = authenticator or Authenticator()
+        self.registry = ChannelRegistry()
+        self._options = options or ServerOptions()
+        self.budget = Budget(self._options.pool_bytes, self._options.inbound_message_bytes_max)
+        self._shared_logins = shared_logins
+        self._gate = Gate(self.authenticator, self.registry, shared_logins)
+        self._sasl: SaslService | None = None
+        self._access = access or Access()
+        self._handlers = self._access.enforced(handlers) if self.authenticator.is_secure else list(handlers)
+        self._engine_name = engine
+        self._on_fatal = on_fatal
+        self._times = times or CallTimes()
+        of_nodes = (handler.method.path for handler in handlers if rule_of(handler.method) is NODE)
+        self.shares = CallShares(Turns(self._times.waited), of_nodes) if self._options.is_fair else None
+        self._engine: Engine | None = None
+        self._upkeep: list[asyncio.Task[None]] = []
+
+    async def start(self) -> None:
+        """Bind and serve.
+
+        Raises:   ConfigurationError: the address cannot be bound.
+        """
+        if self.authenticator.is_enabled:
+            self._sasl = SaslService(self.authenticator, self.registry, self._shared_logins)
+            self._handlers += handlers_of(sasl_service.SERVICE, self._sasl, authenticated=False)
+        address = f"{self._host}:{self._requested_port}"
+        dispatcher = Dispatcher(
+            self._handlers,
+            times=self._times,
+            shares=self.shares,
+            on_fatal=self._on_fatal,
+            gate=self._gate,
+            on_refused=self._access.on_refused,
+        )
+        engine = build_engine(self._engine_name, address, dispatcher, self._options, self.budget)
+        try:
+            self.port = await engine.start()
+        except (RuntimeError, OSError) as error:
+            raise ConfigurationError(
+                f"Cannot listen on {address}: {error}. Is another process using port {self._requested_port}?"
+            ) from error
+        self._engine = engine
+        self._upkeep = [
+            asyncio.create_task(self._purge_stale_channels(), name="sasl-stale-channels"),
+            asyncio.create_task(self._end_stalled_calls(), name="stalled-calls"),
+        ]
+        if self._direct_port is not None and self._sasl is not None:
+            await self._open_direct(dispatcher, self._direct_port)
+
+    def announce(self, offer: Offer) -> None:
+        """Offer a direct port to the clients that authenticate from now on; it may be that of another process."""
+        self.offer = offer
+        if self._sasl is not None:
+            self._sasl.offer = offer
+
+    async def _open_direct(self, dispatcher: Dispatcher, wanted_port: int) -> None:
+        direct = DirectPort(dispatcher, self._gate, self._options, self.budget)
+        try:
+            port = await direct.start(self._host, wanted_port)
+        except (OSError, OverflowError) as error:
+            log.warning(
+                "Cannot listen on %s:%d (%s), so small calls take longer. Choose another direct port.",
+                *(self._host, wanted_port, error),
+            )
+        else:
+            self.direct = direct
+            self.announce(Offer(port, direct.secret, self.port))
+
+    async def stop(self, grace_s: float = 1.0) -> None:
+        """Refuse new calls, give current ones `grace_s`, and disconnect.
+
+        Channels stay authenticated while request streams are open: a writer that ends in time must be able to commit.
+        """
+        for task in self._upkeep:
+            task.cancel()
+        if self._engine is None:
+            return
+        engine, self._engine = self._engine, None
+        if self._sasl is not None:
+            # A client gives up its channel when its next call reaches another process on this port.
+            self._sasl.keeps_channels = True
+        stopping = asyncio.gather(*(part.stop(grace_s) for part in (engine, self.direct) if part is not None))
+        idle = asyncio.ensure_future(self._gate.until_idle())
+        try:
+            await asyncio.wait((stopping, idle), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            idle.cancel()
+            if self._sasl is not None:
+                self._sasl.close()
+            await stopping
+
+    async def _end_stalled_calls(self) -> None:
+        while True:
+            await asyncio.sleep(BUDGET_TICK_S)
+            self.budget.tick()
+
+    async def _purge_stale_channels(self) -> None:
+        while True:
+            await asyncio.sleep(STALE_CHECK_INTERVAL_S)
+            now_s = time.monotonic()
+            for channel_id in self._gate.collect_used():
+                self.registry.touch(channel_id, now_s)
+            for channel_id in self.registry.stale(now_s, STALE_AFTER_S):
+                self.registry.forget(channel_id)
+
+
+def build_engine(name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> Engine:
+    """Return the engine `name`."""
+    if name in (ASYNCIO, NATIVE):
+        from pyalluxio.wire.server.http2.engine import AsyncioEngine
+
+        return AsyncioEngine(address, dispatcher, options, budget)
+    if name == GRPCIO:
+        if own_user.OF_THIS_PROCESS.is_restricted:
+            raise ConfigurationError(f"The RPC engine {name!r} cannot enforce {own_user.PROPERTY}: use {ASYNCIO!r}.")
+        from pyalluxio.wire.server.grpcio_engine import GrpcioEngine
+
+        return GrpcioEngine(address, dispatcher, options)
+    raise ConfigurationError(f"There is no RPC engine {name!r}; use {ASYNCIO!r} or {GRPCIO!r}.")
