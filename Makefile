@@ -19,8 +19,8 @@ test: ## the README's command
 full: ## all that the gate leaves out or does in small: many kills, every documented command, an hour of churn (needs Java)
 	PYALLUXIO_FULL=1 .ci/run --timeout 3600
 	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
-	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/test_churn.py
-	PYALLUXIO_CHURN_S=600 PYALLUXIO_CHURN_MASTERS=3 bin/test --timeout 0 -rP tests/e2e/test_churn.py
+	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/storage/test_churn.py
+	PYALLUXIO_CHURN_S=600 PYALLUXIO_CHURN_MASTERS=3 bin/test --timeout 0 -rP tests/e2e/storage/test_churn.py
 
 e2e: ## real processes on loopback; against official programs when Java is there
 	bin/test tests/e2e
@@ -39,14 +39,14 @@ soak: ## the simulator for long: SEEDS fresh runs of whole masters and of the co
 soak-failover: ## real masters killed, stopped, paused under clients for about 20 minutes; writes docs/reliability.md (needs Java)
 	PYALLUXIO_LEADER_KILLS=100 PYALLUXIO_LEADER_STOPS=20 PYALLUXIO_LEADER_ELECTIONS=20 \
 	PYALLUXIO_LEADER_PAUSES=10 PYALLUXIO_LEADER_PAUSE_S=30 PYALLUXIO_COLD_STARTS=6 \
-	PYALLUXIO_RELIABILITY_PAGE=docs/reliability.md CI=1 bin/test --timeout 0 -rP tests/e2e/test_failover.py tests/e2e/test_cold_start.py \
-	tests/e2e/test_empty_disks.py
+	PYALLUXIO_RELIABILITY_PAGE=docs/reliability.md CI=1 bin/test --timeout 0 -rP tests/e2e/quorum/test_failover.py tests/e2e/quorum/test_cold_start.py \
+	tests/e2e/quorum/test_empty_disks.py
 
 soak-catch-up: ## masters that missed 200,000 changes, or lost their disk, catch up under a writing client (6 minutes)
-	PYALLUXIO_ENTRIES_AWAY=200000 bin/test --timeout 0 -rP tests/e2e/test_catch_up.py -k "goes_on_behind or emptied"
+	PYALLUXIO_ENTRIES_AWAY=200000 bin/test --timeout 0 -rP tests/e2e/quorum/test_catch_up.py -k "goes_on_behind or emptied"
 
 soak-backup: ## 10,000 files of all kinds from an official master to ours and back, by backups (needs Java)
-	PYALLUXIO_BACKUP_FILES=10000 CI=1 bin/test --timeout 0 tests/e2e/test_backup.py
+	PYALLUXIO_BACKUP_FILES=10000 CI=1 bin/test --timeout 0 tests/e2e/official/test_backup.py
 
 bench: ## side by side with the official programs (needs Java and .peer/jars)
 	sh tests/peer/fetch.sh .peer/jars

@@ -19,9 +19,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.browser import DESKTOP, Window, browser  # noqa: E402
-from tests.e2e import cluster  # noqa: E402
-from tests.waiting import wait_until  # noqa: E402
+from tests.support.browser import DESKTOP, Window, browser  # noqa: E402
+from tests.support.e2e import cluster  # noqa: E402
+from tests.support.waiting import wait_until  # noqa: E402
 
 TOOK_MS = "const took = performance.getEntriesByType('navigation')[0]; return [took.responseEnd, took.duration]"
 

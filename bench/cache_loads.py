@@ -42,9 +42,9 @@ from pyarrow.fs import S3FileSystem
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from folder_bucket import FolderBucket, folder_bucket
-from tests.e2e import cluster, mounted, proxy
-from tests.s3_server import KEY_ID, SECRET, S3Server
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, mounted, proxy
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
 
 from pyalluxio.cli.bench import loads
 from pyalluxio.cli.bench.loads import MB, File, Pass, Plan, Read

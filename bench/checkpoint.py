@@ -43,9 +43,9 @@ os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 import boto3
 from botocore.config import Config
 from cache_loads import BUCKET, rclone_mount
-from tests.e2e import cluster, mounted
-from tests.s3_server import KEY_ID, SECRET, S3Server
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, mounted
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
 from writable_bucket import writable_bucket
 
 OPTIONS = {

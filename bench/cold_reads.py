@@ -24,8 +24,8 @@ from botocore.session import Session
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from tests.e2e import cluster
-from tests.generated_bucket import BUCKET, Folder, generated_bucket
+from tests.support.e2e import cluster
+from tests.support.storage.generated_bucket import BUCKET, Folder, generated_bucket
 
 ROOT = "alluxio.master.mount.table.root"
 

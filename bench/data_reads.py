@@ -32,9 +32,9 @@ import pandas
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e import cluster
-from tests.ports import free_port
-from tests.waiting import wait_until
+from tests.support.e2e import cluster
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 from pyalluxio.fsspec import AlluxioFileSystem
 

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.s3_server import s3_server
+from tests.support.storage.s3_server import s3_server
 
 PIECE_BYTES, PIECES_MAX = 256 << 10, 64
 REQUEST_LINE = re.compile(rb"\A([A-Z]+) /\S* HTTP/1.1\r\n")

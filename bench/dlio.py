@@ -23,8 +23,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from cache_loads import BUCKET, rclone_mount
 from folder_bucket import folder_bucket
-from tests.e2e import cluster, mounted
-from tests.s3_server import S3Server
+from tests.support.e2e import cluster, mounted
+from tests.support.storage.s3_server import S3Server
 
 DLIO = Path(os.environ.get("PYALLUXIO_TORCH") or mounted.ROOT / ".peer/torch") / "bin/dlio_benchmark"
 TIMEOUT_S = 1800

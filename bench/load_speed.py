@@ -21,8 +21,8 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
-from tests.e2e import cluster  # noqa: E402
-from tests.generated_bucket import Folder, generated_bucket  # noqa: E402
+from tests.support.e2e import cluster  # noqa: E402
+from tests.support.storage.generated_bucket import Folder, generated_bucket  # noqa: E402
 
 
 def cpu_s(pid: int) -> tuple[float, float]:

@@ -21,8 +21,8 @@ from typing import Any, cast
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from tests.unit.master.master_harness import Disk  # noqa: E402
-from tests.unit.master.replicated import SECOND_MS, FakeWorkers  # noqa: E402
+from tests.support.master.master_harness import Disk  # noqa: E402
+from tests.support.master.replicated import SECOND_MS, FakeWorkers  # noqa: E402
 
 from pyalluxio.cli.cluster.process_run import GC_THRESHOLD  # noqa: E402
 from pyalluxio.ids import block_id, file_id  # noqa: E402
@@ -111,7 +111,7 @@ async def measure(folder: Path, file_count: int, worker_count: int) -> None:
 
 
 def workers_own(worker_id: int, holds: list[int]) -> Any:
-    from tests.unit.master.replicated import FakeWorker
+    from tests.support.master.replicated import FakeWorker
 
     return FakeWorker(worker_id, dict.fromkeys(holds, "MEM"))
 

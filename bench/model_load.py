@@ -45,9 +45,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from cache_loads import BUCKET, rclone_mount, settled
 from folder_bucket import FolderBucket, folder_bucket
 from mounted_folder import cpu_s, forget_cached
-from tests.e2e import cluster, mounted
-from tests.s3_server import KEY_ID, SECRET, S3Server
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, mounted
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
 
 from pyalluxio.cli.bench.trial import QUOTA, REMOTE_CLIENT
 from pyalluxio.wire.blocks.checksums import crc32c

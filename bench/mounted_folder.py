@@ -30,11 +30,11 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e import cluster as clusters
-from tests.e2e import mounted
-from tests.e2e.mounted import Host
 from tests.peer import official
-from tests.waiting import wait_until
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e import mounted
+from tests.support.e2e.mounted import Host
+from tests.support.waiting import wait_until
 
 TICKS = os.sysconf("SC_CLK_TCK")
 STEP_TIMEOUT_S = 1800

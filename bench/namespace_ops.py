@@ -20,7 +20,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from tests.unit.master.journaling import Journaling
+from tests.support.master.journaling import Journaling
 
 from pyalluxio.journal.entries import BlockInfoEntry, OperationId
 from pyalluxio.master.metastore.store import LmdbStore

@@ -34,8 +34,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e import neighbours
-from tests.e2e.neighbours import Neighbours, Pipe, calls, pipe, rpc
+from tests.support.e2e import neighbours
+from tests.support.e2e.neighbours import Neighbours, Pipe, calls, pipe, rpc
 
 from pyalluxio import FileSystem
 from pyalluxio.wire.server.call_shares import PROPERTY

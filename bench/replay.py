@@ -4,8 +4,8 @@
 
 Needs no cluster, and its results do not depend on the machine. Prints the table of docs/internals/cache-policy.md: the
 percentage of bytes that were hits, as the mean over all cache sizes and seeds, and our worst difference to LRU in any
-single run. WORD selects loads by their names; tests/cache_traces.py has them. Exits with 1 if a run is more than 5
-points below LRU.
+single run. WORD selects loads by their names; tests/support/cache_traces.py has them. Exits with 1 if a run is more
+than 5 points below LRU.
 
 The other policies follow their papers, with sizes counted in bytes. A written block counts as a use that missed.
 """
@@ -23,7 +23,7 @@ from statistics import fmean
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from tests.cache_traces import BLOCK_BYTES, LOADS, Cache, Loads, Trace, hit_percent
+from tests.support.cache_traces import BLOCK_BYTES, LOADS, Cache, Loads, Trace, hit_percent
 
 from pyalluxio.worker.store import SimulatedCache
 

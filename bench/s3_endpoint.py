@@ -34,10 +34,10 @@ from botocore.credentials import Credentials
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e import cluster, proxy
 from tests.peer import official
-from tests.ports import free_port
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, proxy
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 FETCHED = Path(__file__).resolve().parent.parent / ".peer/s3"
 KEY, SECRET = "root", "secret-of-the-bench"

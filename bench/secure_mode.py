@@ -27,9 +27,9 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from tests.certificates import Authority
-from tests.e2e import cluster, secure
-from tests.e2e.cluster import HOST, Cluster
+from tests.support.certificates import Authority
+from tests.support.e2e import cluster, secure
+from tests.support.e2e.cluster import HOST, Cluster
 
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
 from pyalluxio.client import FileSystem

@@ -32,7 +32,7 @@ from msgspec.structs import replace
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.e2e import cluster  # noqa: E402
+from tests.support.e2e import cluster  # noqa: E402
 
 from pyalluxio import AsyncFileSystem  # noqa: E402
 from pyalluxio.ids import BlockId, block_id, file_id  # noqa: E402

@@ -27,9 +27,9 @@ from typing import BinaryIO
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from tests.e2e import quorum
-from tests.e2e.cluster import Cluster
-from tests.waiting import wait_until
+from tests.support.e2e import quorum
+from tests.support.e2e.cluster import Cluster
+from tests.support.waiting import wait_until
 
 RECORD = bytes(200)
 CONTENT = os.urandom(4096)

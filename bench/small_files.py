@@ -20,7 +20,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e.cluster import Cluster, running
+from tests.support.e2e.cluster import Cluster, running
 
 TICKS = os.sysconf("SC_CLK_TCK")
 IDLE_S = 2.0

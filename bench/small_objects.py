@@ -25,9 +25,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from distant_bucket import DistantBucket, distant_bucket
-from tests.e2e import cluster, mounted, proxy
-from tests.s3_server import S3Server
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, mounted, proxy
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
 
 from pyalluxio.fsspec import AlluxioFileSystem
 

@@ -32,8 +32,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from distant_bucket import distant_bucket
-from tests.e2e import cluster, mounted, proxy
-from tests.s3_server import S3Server
+from tests.support.e2e import cluster, mounted, proxy
+from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import FileSystem
 from pyalluxio.fsspec import AlluxioFileSystem

@@ -33,7 +33,7 @@ sys.path.insert(0, str(ROOT))
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 import uvloop  # noqa: E402
-from tests.unit.master.master_harness import Disk, Harness  # noqa: E402
+from tests.support.master.master_harness import Disk, Harness  # noqa: E402
 
 from pyalluxio.cli.cluster.process_run import GC_THRESHOLD  # noqa: E402
 from pyalluxio.master.metastore.store import LmdbStore  # noqa: E402

@@ -38,9 +38,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 from folder_bucket import folder_bucket
-from tests.e2e import cluster, mounted
-from tests.s3_server import KEY_ID, SECRET, S3Server
-from tests.waiting import wait_until
+from tests.support.e2e import cluster, mounted
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
 
 from pyalluxio import FileSystem
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT

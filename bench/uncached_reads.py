@@ -20,8 +20,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.e2e import cluster  # noqa: E402
-from tests.e2e.cluster import Cluster, ServerProcess  # noqa: E402
+from tests.support.e2e import cluster  # noqa: E402
+from tests.support.e2e.cluster import Cluster, ServerProcess  # noqa: E402
 
 SIZE = 256 << 20
 ROUNDS = 3

@@ -31,8 +31,8 @@ from typing import Any, cast
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from tests.unit.master.block_master_fakes import block_list, first_message, net_address, stream_of  # noqa: E402
-from tests.unit.master.master_harness import OWNER, Disk, Harness  # noqa: E402
+from tests.support.master.block_master_fakes import block_list, first_message, net_address, stream_of  # noqa: E402
+from tests.support.master.master_harness import OWNER, Disk, Harness  # noqa: E402
 from tests.unit.worker.test_pin_list import Blocks  # noqa: E402
 
 from pyalluxio.cli.cluster.process_run import GC_THRESHOLD  # noqa: E402

@@ -25,8 +25,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
-from tests.e2e import cluster
-from tests.generated_bucket import Folder, GeneratedBucket, generated_bucket
+from tests.support.e2e import cluster
+from tests.support.storage.generated_bucket import Folder, GeneratedBucket, generated_bucket
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
 

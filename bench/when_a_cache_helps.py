@@ -37,8 +37,8 @@ from pyarrow.fs import S3FileSystem
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from folder_bucket import folder_bucket
-from tests.e2e import cluster
-from tests.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.e2e import cluster
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 from pyalluxio.cli.bench.trial import QUOTA, REMOTE_CLIENT
 from pyalluxio.fsspec import AlluxioFileSystem

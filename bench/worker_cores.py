@@ -25,9 +25,9 @@ import uvloop
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from tests.e2e import cluster, worker_processes
-from tests.e2e.cluster import HOST, PROCESSES, Cluster
-from tests.e2e.worker_processes import FIRST_SERVING, KERNELS_CHOICE, MAIN, cpu_s
+from tests.support.e2e import cluster, worker_processes
+from tests.support.e2e.cluster import HOST, PROCESSES, Cluster
+from tests.support.e2e.worker_processes import FIRST_SERVING, KERNELS_CHOICE, MAIN, cpu_s
 
 from pyalluxio.processes.freed_memory import keep_freed_memory
 from pyalluxio.wire.blocks.frames import write_request

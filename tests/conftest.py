@@ -19,14 +19,15 @@ from pathlib import Path
 import hypothesis
 import pytest
 
-from tests import azure_server, gcs_server, own_logging, ports, turns
-from tests.azure_server import AzureServer
-from tests.hosts import network
 from tests.peer import hdfs as hdfs_peer
 from tests.peer import official
 from tests.peer.hdfs import HdfsServer, hdfs_server
-from tests.s3_server import S3Server, s3_server
-from tests.scale import IS_FULL
+from tests.support import own_logging, ports, turns
+from tests.support.hosts import network
+from tests.support.scale import IS_FULL
+from tests.support.storage import azure_server, gcs_server
+from tests.support.storage.azure_server import AzureServer
+from tests.support.storage.s3_server import S3Server, s3_server
 
 # Kinds of tests by how long a file of them takes, the longest first.
 LONG = ("java", "hosts", "e2e")

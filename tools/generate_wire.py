@@ -58,7 +58,7 @@ def drop_version_checks() -> None:
     """Remove the calls that refuse every protobuf older than the compiler, or newer by two major versions.
 
     The modules use nothing that differs between 5.29 and 7, and other libraries of a program may need any of them.
-    tests/e2e/test_protobuf_versions.py proves that they work.
+    tests/e2e/client/test_protobuf_versions.py proves that they work.
     """
     for module in GEN.glob("*_pb2.py"):
         text = module.read_text()

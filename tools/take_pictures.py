@@ -23,9 +23,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.browser import DESKTOP, PHONE, Window, browser  # noqa: E402
-from tests.e2e.cluster import ServerProcess  # noqa: E402
-from tests.waiting import wait_until  # noqa: E402
+from tests.support.browser import DESKTOP, PHONE, Window, browser  # noqa: E402
+from tests.support.e2e.cluster import ServerProcess  # noqa: E402
+from tests.support.waiting import wait_until  # noqa: E402
 
 from pyalluxio.client import FileSystem  # noqa: E402
 from pyalluxio.journal.disk.format import format_journal  # noqa: E402

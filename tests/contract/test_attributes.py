@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 import pytest
-from tests.azure_server import HOST
-from tests.odd_service import odd_service, s3_error
-from tests.s3_server import S3Server
+from tests.support.storage.azure_server import HOST
+from tests.support.storage.odd_service import odd_service, s3_error
+from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
 from pyalluxio.ufs import ABSENT, Condition, CreateOptions, Ufs

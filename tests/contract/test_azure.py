@@ -12,13 +12,13 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 import pytest
-from tests.azure_server import HOST, KEY, AzureServer
 from tests.contract import test_ufs
-from tests.contract.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 from tests.contract.test_ufs import put
-from tests.odd_service import Answer, OddService, Request, odd_service
-from tests.slow_line import slow_line
-from tests.waiting import pace
+from tests.support.slow_line import slow_line
+from tests.support.storage.azure_server import HOST, KEY, AzureServer
+from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
+from tests.support.waiting import pace
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration

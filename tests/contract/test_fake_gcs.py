@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 from tests.contract import test_ufs
-from tests.contract.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
-from tests.gcs_account import write_account
-from tests.gcs_server import GcsServer, gcs_server
+from tests.support.storage.gcs_account import write_account
+from tests.support.storage.gcs_server import GcsServer, gcs_server
+from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 
 from pyalluxio import ufs
 from pyalluxio.ufs import Ufs

@@ -20,10 +20,10 @@ from botocore.credentials import Credentials
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from tests.contract import test_ufs
-from tests.contract.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
-from tests.gcs_account import rsa_key, write_account
-from tests.odd_service import Answer, OddService, Request, odd_service
-from tests.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.storage.gcs_account import rsa_key, write_account
+from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration

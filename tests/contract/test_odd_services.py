@@ -13,10 +13,10 @@ from dataclasses import replace
 
 import pytest
 from tests.contract import test_ufs
-from tests.odd_service import Answer, OddService, Request, odd_service, s3_error, slowly
-from tests.s3_server import S3Server
-from tests.slow_line import slow_line
-from tests.waiting import until
+from tests.support.slow_line import slow_line
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error, slowly
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration

@@ -9,8 +9,8 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
-from tests.contract.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
-from tests.s3_server import SECRET, S3Server
+from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
+from tests.support.storage.s3_server import SECRET, S3Server
 
 from pyalluxio import ufs
 from pyalluxio.errors import (

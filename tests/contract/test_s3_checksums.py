@@ -12,8 +12,8 @@ from dataclasses import replace
 
 import pytest
 from tests.contract.test_odd_services import options, put
-from tests.odd_service import Answer, OddService, Request, odd_service, s3_error
-from tests.s3_server import S3Server
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
 from pyalluxio.errors import UfsError

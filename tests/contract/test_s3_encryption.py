@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 
 import pytest
-from tests.odd_service import Answer, OddService, Request, odd_service, s3_error
-from tests.s3_server import S3Server
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
 from pyalluxio.ufs import Ufs

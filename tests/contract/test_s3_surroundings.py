@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 from botocore.credentials import RefreshableCredentials
 from tests.contract.test_odd_services import put
-from tests.odd_service import Answer, OddService, Request, odd_service, s3_error
-from tests.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
-from tests.waiting import pace
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
+from tests.support.waiting import pace
 
 from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, UfsError

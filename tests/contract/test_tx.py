@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.dict_store import DictStore
+from tests.support.master.dict_store import DictStore
 
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobState, LoadJobEntry, TokenEntry, TtlAction, UfsMode

@@ -20,11 +20,11 @@ from pathlib import Path
 import pytest
 from hdfs_native import AclEntry
 from obstore.store import MemoryStore
-from tests.memory_ufs import MemoryUfs
 from tests.peer.hdfs import HdfsServer
-from tests.ports import free_port
-from tests.s3_server import S3Server
-from tests.waiting import until
+from tests.support.ports import free_port
+from tests.support.storage.memory_ufs import MemoryUfs
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import until
 
 from pyalluxio import path, ufs
 from pyalluxio.errors import (

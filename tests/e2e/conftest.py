@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests import browser
-from tests.browser import DESKTOP, PHONE, Window
 from tests.peer.shells import OfficialShells, official_shells
-from tests.scale import IS_FULL
+from tests.support import browser
+from tests.support.browser import DESKTOP, PHONE, Window
+from tests.support.scale import IS_FULL
 
 
 @pytest.fixture(scope="session")

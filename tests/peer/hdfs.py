@@ -15,8 +15,8 @@ from xml.sax.saxutils import escape
 from hdfs_native import Client
 
 from tests.peer import official
-from tests.ports import free_port
-from tests.waiting import wait_until
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 FOLDER_VARIABLE = "PYALLUXIO_PEER_HDFS"
 NAME_NODE = "org.apache.hadoop.hdfs.server.namenode.NameNode"

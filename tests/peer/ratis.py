@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.peer import official
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 START_TIMEOUT_S = 60
 

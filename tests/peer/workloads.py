@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.peer import official
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 START_TIMEOUT_S = 90.0
 END_TIMEOUT_S = 60.0
@@ -31,7 +31,8 @@ class SlowCall:
 
 @dataclass(slots=True)
 class OfficialJob:
-    """What the job has said so far; `history` is complete once it has ended (see `tests.e2e.history.History.read`)."""
+    """What the job has said so far; `history` is complete once it has ended (see
+    `tests.support.e2e.history.History.read`)."""
 
     history: Path
     errors: Path
@@ -121,7 +122,7 @@ def official_job(
 
     client  the properties with which clients find the masters
     keys    the keys of the recorded history; their directories exist
-    inside  the beginning of its command, for one that runs on a host of tests/hosts
+    inside  the beginning of its command, for one that runs on a host of tests/support/hosts
     of_others   a directory whose files it reads over and over
     """
     folder.mkdir()

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 from msgspec import Struct
-from tests.scale import rounds
-from tests.unit.master.master_harness import Disk, Harness
-from tests.unit.master.replicated import SECOND_MS, FakeWorkers
+from tests.support.master.master_harness import Disk, Harness
+from tests.support.master.replicated import SECOND_MS, FakeWorkers
+from tests.support.scale import rounds
 
 from pyalluxio.errors import Unavailable
 from pyalluxio.master.blocks.workers import Heartbeat

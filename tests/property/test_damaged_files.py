@@ -13,7 +13,7 @@ from pathlib import Path
 
 import google_crc32c
 import pytest
-from tests.mutation import mutants
+from tests.support.mutation import mutants
 
 from pyalluxio.conf import env_file, properties_file
 from pyalluxio.errors import ConfigurationError, DataLoss, InvalidArgument, JournalCorrupt

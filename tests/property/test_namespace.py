@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
-from tests.unit.master.namespace import Namespace
+from tests.support.master.namespace import Namespace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError

@@ -11,8 +11,8 @@ from typing import Any
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
-from tests.unit.master.namespace import ASYNC, BLOCK, Namespace
-from tests.unit.master.trees import DIRECTORY_FINGERPRINT, FINGERPRINT, OPTIONS, inode
+from tests.support.master.namespace import ASYNC, BLOCK, Namespace
+from tests.support.master.trees import DIRECTORY_FINGERPRINT, FINGERPRINT, OPTIONS, inode
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError

@@ -13,7 +13,7 @@ from typing import Any
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
-from tests.unit.master.block_master_fakes import CALL, Fixture, net_address, stream_of
+from tests.support.master.block_master_fakes import CALL, Fixture, net_address, stream_of
 
 from pyalluxio.errors import NotFound, Unavailable
 from pyalluxio.ids import BlockId, SessionId

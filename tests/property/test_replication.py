@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
-from tests.unit.master.master_harness import Disk
-from tests.unit.master.replicated import FakeWorkers
+from tests.support.master.master_harness import Disk
+from tests.support.master.replicated import FakeWorkers
 
 from pyalluxio.master.replication.next_step import (
     Block,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 import pytest
-from tests.unit.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, DAY_MS, MUST_CACHE, Disk, Harness
+from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, DAY_MS, MUST_CACHE, Disk, Harness
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError

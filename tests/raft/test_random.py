@@ -17,7 +17,7 @@ from pyalluxio import errors
 from pyalluxio.ids import Index, Term
 from pyalluxio.raft.messages import EntryKind, Peer, PeerId, Role
 from tests.raft.cluster import Cluster, Member
-from tests.scale import rounds
+from tests.support.scale import rounds
 
 SEEDS = [int(os.environ["SEED"])] if "SEED" in os.environ else range(1, rounds("SEEDS", 60, full=300) + 1)
 STEPS = 1500

@@ -21,7 +21,7 @@ from pyalluxio.master.commit.applied import APPLIED, read_applied
 from pyalluxio.master.state.tx import EDGES, INODES, META
 from pyalluxio.raft.messages import Entry, EntryKind, PeerId, Role
 from tests.sim.disk import SimStore
-from tests.state_digest import digest
+from tests.support.master.state_digest import digest
 
 if TYPE_CHECKING:
     from tests.sim.member import Member

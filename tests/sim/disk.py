@@ -17,8 +17,8 @@ from pyalluxio.ids import Index, Term
 from pyalluxio.master.commit.applied import read_applied
 from pyalluxio.master.state.tx import StoreFailed
 from pyalluxio.raft.messages import Configuration, Entry, HardState, LogPosition, Restore
-from tests.dict_store import DictStore
 from tests.raft.memory_storage import MemoryStorage
+from tests.support.master.dict_store import DictStore
 
 
 class Crash(BaseException):

@@ -27,8 +27,8 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache
 from pyalluxio.wire.auth.groups import GroupMapping
-from tests.configuration import conf_of
 from tests.sim.disk import Crash
+from tests.support.configuration import conf_of
 
 if TYPE_CHECKING:
     from tests.sim.member import Member

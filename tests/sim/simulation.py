@@ -33,7 +33,7 @@ from tests.sim.member import Member
 from tests.sim.node import SimNode
 from tests.sim.plots import Plots
 from tests.sim.world import World, peer_of
-from tests.state_digest import differences, digest
+from tests.support.master.state_digest import differences, digest
 
 TROUBLE_S = 4.0
 HEALED_WITHIN_S = 20.0

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.scale import IS_FULL
 from tests.sim import direct_links
 from tests.sim.checker import CHECKS, HEALED, SHARED_TRANSACTION, Violation
 from tests.sim.plots import PLOTS
 from tests.sim.simulation import DIRECT_FROM, Simulation
+from tests.support.scale import IS_FULL
 
 # The gate has no fresh seeds, so that a commit always has the same result.
 FIXED, FRESH = (200, 300) if IS_FULL else (30, 0)

@@ -13,8 +13,8 @@ from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.ufs.s3.connection import connect, located
 from pyalluxio.ufs.s3.settings import S3Settings, of_s3
-from tests.configuration import conf_of
-from tests.gcs_account import write_account
+from tests.support.configuration import conf_of
+from tests.support.storage.gcs_account import write_account
 
 S3 = "alluxio.underfs.s3."
 AZURE = "acc.dfs.core.windows.net"

@@ -13,9 +13,9 @@ import pytest
 from pyalluxio import __version__, conf
 from pyalluxio.conf import validate
 from pyalluxio.worker.disk.tier_config import tier_directories
-from tests.configuration import ImaginedMachine
 from tests.peer import helm
 from tests.peer.helm import ROOT_UFS, Manifest, Refused
+from tests.support.configuration import ImaginedMachine
 
 pytestmark = [pytest.mark.gate, helm.needs("helm")]
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.churn import model
-from tests.churn.content import WrongBytes, content, version_of
-from tests.churn.model import Call, Effect, Impossible, State
+from tests.support.churn import model
+from tests.support.churn.content import WrongBytes, content, version_of
+from tests.support.churn.model import Call, Effect, Impossible, State
 
 LENGTHS = {1: 1000, 2: 500, 3: 16}
 EMPTY: State = frozenset()

@@ -12,9 +12,9 @@ import pytest
 from pyalluxio.cli import csi
 from pyalluxio.processes.setup import authority
 from pyalluxio.wire.auth.callers import NODE_NAME
-from tests.certificates import Authority
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused
+from tests.support.certificates import Authority
 from tests.unit.test_chart import EVERYTHING, LEAST
 
 pytestmark = [pytest.mark.gate, helm.needs("helm")]

@@ -22,7 +22,7 @@ from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.wire.gen.storage_limit_pb2 import AllowanceResponse
 from pyalluxio.worker.ufs.allowances import LeadersAllowance
 from tests.sim.loop import VirtualLoop
-from tests.waiting import pace
+from tests.support.waiting import pace
 
 T = TypeVar("T")
 

@@ -19,9 +19,9 @@ from pyalluxio.hedging.waits import Overtaken, Wait, Watchdog
 from pyalluxio.ufs import Ufs
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.hedged_requests import HedgedRequests
-from tests.odd_service import Answer, OddService, Request, odd_service
-from tests.s3_server import S3Server
-from tests.waiting import until
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import until
 
 WITHIN_S = 30
 CONTENT = random.Random(1).randbytes(3 << 20)

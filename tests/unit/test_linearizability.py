@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.history import ABSENT, EXISTS, NOTHING, OK, step
-from tests.linearizability import Call, NotLinearizable, State, check
+from tests.support.e2e.history import ABSENT, EXISTS, NOTHING, OK, step
+from tests.support.linearizability import Call, NotLinearizable, State, check
 
 Row = tuple[str, tuple[Any, ...], Any, int, int | None]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.mutation import mutants
+from tests.support.mutation import mutants
 
 SAMPLES = [b"\0\0\0\5hello", b""]
 

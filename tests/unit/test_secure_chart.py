@@ -15,9 +15,9 @@ from pyalluxio.conf import validate
 from pyalluxio.processes.setup import authority
 from pyalluxio.wire.auth import tls
 from pyalluxio.wire.auth.callers import NODE_NAME
-from tests.certificates import Authority
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused
+from tests.support.certificates import Authority
 from tests.unit.test_chart import LEAST, configuration, pod_specs
 
 pytestmark = [pytest.mark.gate, helm.needs("helm")]

@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.conf import TABLE
 from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, complaint
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 PAGE = (Path(__file__).parents[2] / "docs/operate/security.md").read_text()
 

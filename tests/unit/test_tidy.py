@@ -276,11 +276,11 @@ def test_no_error_is_swallowed() -> None:
 
 
 def test_tests_do_not_sleep() -> None:
-    """A sleep is too short on a slow machine and too long on every other; tests/waiting.py waits for conditions."""
+    """A sleep is too short on a slow machine and too long on every other; waiting.py waits for conditions."""
     found = []
     for name, tree in trees([file for file in source_files() if ROOT / "tests" in file.parents]):
         # In the simulation a sleep moves the virtual clock.
-        if name == "tests/waiting.py" or name.startswith("tests/sim/"):
+        if name == "tests/support/waiting.py" or name.startswith("tests/sim/"):
             continue
         for node in ast.walk(tree):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr == "sleep":

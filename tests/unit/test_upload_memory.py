@@ -21,7 +21,7 @@ from pyalluxio.ufs.objects import obstore_objects, upload_buffer
 from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 from pyalluxio.ufs.objects.upload_buffer import UploadMemory
 from pyalluxio.ufs.s3.multipart import Cut, S3Writer
-from tests.waiting import until
+from tests.support.waiting import until
 
 KB = 1 << 10
 PART_BYTES = 512 * KB

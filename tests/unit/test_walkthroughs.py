@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.hosts import pages, story
+from tests.support.hosts import pages, story
 
 SCRIPT = """
 # a comment

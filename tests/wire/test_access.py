@@ -12,7 +12,7 @@ from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.access import RULES, Access, rule_of
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.wire.server.options import PERMISSIONS, authenticator
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 OF_A_NODE = Call(Identity("root", "root", NODE))
 

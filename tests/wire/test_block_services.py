@@ -16,8 +16,8 @@ from pyalluxio.wire.gen.common_pb2 import CommandType
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import Server
-from tests.configuration import conf_of
-from tests.unit.master.block_master_fakes import Fixture, block_list, first_message, net_address
+from tests.support.configuration import conf_of
+from tests.support.master.block_master_fakes import Fixture, block_list, first_message, net_address
 
 CLIENT = "alluxio.grpc.block.BlockMasterClientService"
 WORKER = "alluxio.grpc.block.BlockMasterWorkerService"

@@ -24,10 +24,10 @@ from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.http2 import frames
 from pyalluxio.wire.server.http2.messages import prefix
 from pyalluxio.wire.server.server import Server
-from tests.scale import rounds
-from tests.waiting import until
+from tests.support.scale import rounds
+from tests.support.waiting import until
+from tests.support.wire.http2_client import framed
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers
-from tests.wire.http2_client import framed
 from tests.wire.test_direct_calls import greeting
 from tests.wire.test_http2_connection import Pair
 from tests.wire.test_http2_engine import READ, WRITE, Peer, on_uvloop, served

@@ -13,7 +13,7 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.call_times import CallTimes
-from tests.waiting import until
+from tests.support.waiting import until
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
 
 

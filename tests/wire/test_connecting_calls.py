@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.errors import Cancelled, Unavailable
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
-from tests.waiting import until
+from tests.support.waiting import until
 
 COMMIT = method("alluxio.grpc.block.BlockMasterWorkerService", "CommitBlock")
 WRITE = method("alluxio.grpc.block.BlockWorker", "WriteBlock")

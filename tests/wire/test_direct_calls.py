@@ -37,7 +37,7 @@ from pyalluxio.wire.server import direct_port
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.sasl_service import Authenticator
 from pyalluxio.wire.server.server import Server
-from tests.waiting import until
+from tests.support.waiting import until
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
 
 GET_STATUS, EXISTS = method(FILE_SERVICE, "GetStatus"), method(FILE_SERVICE, "Exists")

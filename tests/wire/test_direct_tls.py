@@ -23,8 +23,8 @@ from pyalluxio.wire.server import direct_port
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.server import Server
-from tests.certificates import Authority
-from tests.waiting import until
+from tests.support.certificates import Authority
+from tests.support.waiting import until
 from tests.wire.conftest import FILE_SERVICE, status_request
 from tests.wire.test_budget import held
 from tests.wire.test_direct_calls import GET_STATUS, greeting, linked, links_of, use_often

@@ -13,7 +13,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.dispatcher import Dispatcher
 from pyalluxio.wire.server.handlers import Call, Handler
-from tests.waiting import until
+from tests.support.waiting import until
 from tests.wire.conftest import BLOCK_SERVICE, FILE_SERVICE, WORKER_SERVICE
 
 GET_STATUS = method(FILE_SERVICE, "GetStatus")

@@ -15,7 +15,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.server import Server
-from tests.waiting import until
+from tests.support.waiting import until
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
 REASON = "This master is a standby; ask h2:19998, which leads."

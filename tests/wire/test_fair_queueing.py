@@ -27,9 +27,9 @@ from pyalluxio.wire.server.call_times import OTHER_USERS, USERS_MAX, CallTimes
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.server import Server
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.wire.http2_client import Client, framed
 from tests.wire.conftest import BLOCK_SERVICE, FILE_SERVICE
-from tests.wire.http2_client import Client, framed
 
 GET_STATUS, EXISTS, LIST = (method(FILE_SERVICE, name) for name in ("GetStatus", "Exists", "ListStatus"))
 HEARTBEAT = method(BLOCK_SERVICE, "BlockHeartbeat")

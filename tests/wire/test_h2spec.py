@@ -18,7 +18,7 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.wire.server.http2 import headers
 from pyalluxio.wire.server.server import Server
-from tests.certificates import Authority
+from tests.support.certificates import Authority
 from tests.wire.conftest import WORKER_SERVICE
 from tests.wire.test_tls import HOST, tls_of
 

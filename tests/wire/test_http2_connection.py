@@ -17,7 +17,7 @@ from pyalluxio.wire.server.http2.connection import STREAM_WINDOW_BYTES, Connecti
 from pyalluxio.wire.server.http2.frames import Violation, frame
 from pyalluxio.wire.server.http2.messages import PREFIX_BYTES, prefix
 from pyalluxio.wire.status import clip
-from tests.wire.http2_client import Client, framed
+from tests.support.wire.http2_client import Client, framed
 
 MB = 1 << 20
 

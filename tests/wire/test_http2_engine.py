@@ -22,9 +22,9 @@ from pyalluxio.wire.server.http2 import engine, frames
 from pyalluxio.wire.server.http2.listening import peer_name
 from pyalluxio.wire.server.sasl_service import Authenticator
 from pyalluxio.wire.server.server import ASYNCIO, Server
-from tests.waiting import pace, wait_until
+from tests.support.waiting import pace, wait_until
+from tests.support.wire.http2_client import Client, framed
 from tests.wire.conftest import WORKER_SERVICE
-from tests.wire.http2_client import Client, framed
 
 MB = 1 << 20
 READ, WRITE = f"/{WORKER_SERVICE}/ReadBlock", f"/{WORKER_SERVICE}/WriteBlock"

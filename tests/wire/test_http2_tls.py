@@ -28,11 +28,11 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.http2 import engine, frames
 from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
-from tests.certificates import Authority
-from tests.scale import rounds
-from tests.waiting import until
+from tests.support.certificates import Authority
+from tests.support.scale import rounds
+from tests.support.waiting import until
+from tests.support.wire.http2_client import framed
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
-from tests.wire.http2_client import framed
 from tests.wire.test_budget import held
 from tests.wire.test_http2_engine import MB, READ, WRITE, ask_a_few_times, on_uvloop, served
 from tests.wire.test_tls import GET_STATUS, HOST, ask, tls_of

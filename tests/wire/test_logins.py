@@ -24,8 +24,8 @@ from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import sasl_service
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.sasl_service import Authenticator
-from tests.certificates import Authority, Files
-from tests.waiting import until, until_answered
+from tests.support.certificates import Authority, Files
+from tests.support.waiting import until, until_answered
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, all_handlers
 
 HOST = "127.0.0.1"

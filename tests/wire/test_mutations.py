@@ -38,10 +38,10 @@ from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.http2 import frames, headers
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.server import Server
-from tests.mutation import mutants
-from tests.waiting import until
+from tests.support.mutation import mutants
+from tests.support.waiting import until
+from tests.support.wire.http2_client import Client, framed
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request
-from tests.wire.http2_client import Client, framed
 from tests.wire.test_budget import held
 from tests.wire.test_direct_calls import greeting
 from tests.wire.test_link_frames import FRAMINGS

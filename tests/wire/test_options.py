@@ -10,7 +10,7 @@ from pyalluxio.wire.auth.groups import GroupMapping, system_groups
 from pyalluxio.wire.server.http2.engine import AsyncioEngine
 from pyalluxio.wire.server.options import authenticator, impersonation, server_options
 from pyalluxio.wire.server.server import Server
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def test_limits_of_the_roles() -> None:

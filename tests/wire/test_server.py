@@ -35,7 +35,7 @@ from pyalluxio.wire.methods import SERVICES, Method, method, methods_of
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.sasl_service import Authenticator
 from pyalluxio.wire.server.server import Server
-from tests.waiting import until
+from tests.support.waiting import until
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request
 
 GET_STATUS = method(FILE_SERVICE, "GetStatus")

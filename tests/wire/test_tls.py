@@ -17,11 +17,11 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
-from tests import certificates
-from tests.certificates import Authority
-from tests.configuration import conf_of
-from tests.ports import free_port
-from tests.waiting import until_answered
+from tests.support import certificates
+from tests.support.certificates import Authority
+from tests.support.configuration import conf_of
+from tests.support.ports import free_port
+from tests.support.waiting import until_answered
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
 
 GET_STATUS = method(FILE_SERVICE, "GetStatus")

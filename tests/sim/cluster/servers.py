@@ -34,13 +34,13 @@ from pyalluxio.wire.server.server import GRPCIO, Server
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
-from tests.configuration import ImaginedMachine
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
 from tests.sim.cluster.process import CURRENT, Process, current
 from tests.sim.cluster.system import Change, StandIn
 from tests.sim.disk import Crash
 from tests.sim.member import Member
+from tests.support.configuration import ImaginedMachine
 
 if TYPE_CHECKING:
     from tests.sim.cluster.cluster import Cluster

@@ -20,7 +20,6 @@ from collections.abc import Awaitable, Callable, Iterator
 import pytest
 
 from pyalluxio.ufs.reserved_paths import overflow_path
-from tests.scale import IS_FULL
 from tests.sim.checker import Violation
 from tests.sim.cluster import damage, disks, leaks, shared, truth
 from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
@@ -28,6 +27,7 @@ from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.history import Content
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
+from tests.support.scale import IS_FULL
 
 FIXED = {Cluster: 150 if IS_FULL else 6, SharedCluster: 150 if IS_FULL else 3}
 EXTRA_MAX = 100

@@ -1,4 +1,4 @@
-"""`init copy-dir` by tar, to hosts whose files are in folders of their own; tests/hosts has real ones, and rsync."""
+"""`init copy-dir` by tar, to hosts whose files are in folders of their own; tests/support/hosts has real ones, and rsync."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.processes.hosts import copying
 from pyalluxio.processes.hosts.host_files import Host
-from tests.fake_ssh import FakeSsh
+from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
 MASTER, WORKER = "203.0.113.2", "203.0.113.3"

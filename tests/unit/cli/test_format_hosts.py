@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.cli.cluster import formatting
-from tests.fake_ssh import FakeSsh
+from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
 MASTERS = ["203.0.113.1", "203.0.113.2"]

@@ -16,7 +16,7 @@ import pytest
 from pyalluxio.cli.fs import commands as fs
 from pyalluxio.cli.fs.permissions import parse_mode
 from pyalluxio.cli.main import run as run_program
-from tests.unit.client.small_cluster import SmallCluster, small_cluster
+from tests.support.client.small_cluster import SmallCluster, small_cluster
 
 PROPERTIES = ("-Dalluxio.user.conf.cluster.default.enabled=false", "-Dalluxio.user.short.circuit.enabled=false")
 HEAVY = (

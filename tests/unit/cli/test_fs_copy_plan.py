@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.client.small_cluster import SmallCluster, small_cluster
 from tests.unit.cli.test_fs_commands import alluxio
-from tests.unit.client.small_cluster import SmallCluster, small_cluster
 
 
 async def write(cluster: SmallCluster, *names: str) -> None:

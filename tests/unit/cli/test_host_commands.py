@@ -13,8 +13,8 @@ from pyalluxio.cli.cluster import os_cache, process_watch
 from pyalluxio.errors import Unavailable
 from pyalluxio.processes.local import ready
 from pyalluxio.processes.local.local_process import LocalProcess
+from tests.support.waiting import wait_until
 from tests.unit.cli.conftest import Run
-from tests.waiting import wait_until
 
 
 def test_clearing_the_cache_of_the_kernel(alluxio: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,8 +18,8 @@ from pyalluxio.processes.setup import authority, node_certificate, secure_files
 from pyalluxio.processes.setup.authority import Authority
 from pyalluxio.wire.auth import tls
 from pyalluxio.wire.auth.tls import Tls
-from tests.configuration import conf_of
-from tests.fake_ssh import FakeSsh
+from tests.support.configuration import conf_of
+from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
 WORKER, NEW_WORKER = "127.0.0.2", "127.0.0.3"

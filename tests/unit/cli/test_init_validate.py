@@ -10,7 +10,7 @@ import pytest
 from pyalluxio import __version__
 from pyalluxio.processes.validation import storage
 from pyalluxio.processes.validation.plan import Finding, Plan, answer
-from tests.fake_ssh import FakeSsh
+from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
 ROOT = "alluxio.master.mount.table.root.ufs"

@@ -15,9 +15,9 @@ from pyalluxio.journal.disk.log_store import LogStore
 from pyalluxio.master.state.backup import entries_of
 from pyalluxio.raft.messages import Configuration, Entry, EntryKind, LogPosition, Peer
 from pyalluxio.wire.gen import journal_pb2
+from tests.support.journal import behind_snapshot
+from tests.support.master.namespace import Namespace
 from tests.unit.cli.conftest import Run
-from tests.unit.journal import behind_snapshot
-from tests.unit.master.namespace import Namespace
 
 
 @pytest.fixture

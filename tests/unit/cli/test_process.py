@@ -17,7 +17,7 @@ from pyalluxio.processes.local import proc
 from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
 from pyalluxio.processes.local.starting import Outcome, Report
 from pyalluxio.processes.local_cluster import LocalCluster
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 from tests.unit.cli.conftest import Run
 
 FORMAT_JOURNALS = local_cluster.format_journals

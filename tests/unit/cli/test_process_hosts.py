@@ -12,7 +12,7 @@ from rich.console import Console
 from pyalluxio.cli.cluster.host_table import LiveTable
 from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.many_hosts import Job, Result
-from tests.fake_ssh import FakeSsh
+from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
 MASTERS = ["203.0.113.1", "203.0.113.2", "203.0.113.3"]

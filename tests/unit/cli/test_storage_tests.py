@@ -13,7 +13,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.ufs import Condition, registry
 from pyalluxio.ufs.interface import Ufs
 from pyalluxio.ufs.local.local import LocalUfs
-from tests.s3_server import S3Server
+from tests.support.storage.s3_server import S3Server
 from tests.unit.cli.conftest import Run
 
 

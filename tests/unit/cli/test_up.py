@@ -18,10 +18,10 @@ from pyalluxio.conf import up_cluster
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.ufs.s3 import connection
-from tests.e2e.up import shell_of
-from tests.odd_service import OddService, odd_service, s3_error
-from tests.ports import free_port
-from tests.s3_server import SECRET, S3Server
+from tests.support.e2e.up import shell_of
+from tests.support.ports import free_port
+from tests.support.storage.odd_service import OddService, odd_service, s3_error
+from tests.support.storage.s3_server import SECRET, S3Server
 from tests.unit.cli.conftest import Run
 
 

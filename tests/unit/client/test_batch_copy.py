@@ -11,9 +11,9 @@ from pyalluxio.client.copy import batch_copy, file_copy
 from pyalluxio.client.copy.batch_copy import Batch, Failed, Order, Wanted
 from pyalluxio.errors import Aborted, Status
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from tests.unit.client.master_in_process import Files, copy_to_cluster
-from tests.unit.client.small_cluster import BLOCK, CHUNK, small_cluster
-from tests.unit.master.master_harness import DAY_MS, Disk, Harness
+from tests.support.client.master_in_process import Files, copy_to_cluster
+from tests.support.client.small_cluster import BLOCK, CHUNK, small_cluster
+from tests.support.master.master_harness import DAY_MS, Disk, Harness
 
 COPY, MOVE = Order("job-1", overwrites=True), Order("job-2", overwrites=True, moves=True)
 

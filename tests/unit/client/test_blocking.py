@@ -21,8 +21,8 @@ import pytest
 import pyalluxio
 from pyalluxio.client.blocking.blocking_files import WRITE_BUFFER_BYTES
 from pyalluxio.errors import InvalidArgument, NotFound, OutOfSpace, ResourceExhausted
-from tests.unit.client.small_cluster import SmallCluster, small_cluster
-from tests.waiting import until
+from tests.support.client.small_cluster import SmallCluster, small_cluster
+from tests.support.waiting import until
 
 LINES = b"".join(b"line %d\n" % number for number in range(50_000))
 

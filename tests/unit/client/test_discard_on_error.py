@@ -14,7 +14,7 @@ import pytest
 from pyalluxio.client.write import discard_on_error
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose, require_known_python
 from pyalluxio.errors import Unimplemented
-from tests.unit.client.small_cluster import small_cluster
+from tests.support.client.small_cluster import small_cluster
 
 
 class File(io.RawIOBase):

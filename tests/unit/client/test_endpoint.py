@@ -11,7 +11,7 @@ import pytest
 from pyalluxio import storage_options
 from pyalluxio.errors import ConfigurationError, InvalidArgument, Unavailable
 from pyalluxio.wire.auth.tls import ENABLED, SECURE
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TOKEN = "alxt_" + "a" * 43
 URL = "https://proxy1:39999"

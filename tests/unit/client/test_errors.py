@@ -16,7 +16,7 @@ from pyalluxio import errors
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import AlluxioError
-from tests.unit.client.small_cluster import small_cluster
+from tests.support.client.small_cluster import small_cluster
 
 TEXT = 'Path "/f" does not exist.'
 OF_PYTHON = {

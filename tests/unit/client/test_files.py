@@ -32,9 +32,9 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX
-from tests.configuration import conf_of
-from tests.unit.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
-from tests.waiting import until
+from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
 
 DATA = random.Random(5).randbytes(2 * BLOCK + 1234)
 BLOCK_SIZE = "alluxio.user.block.size.bytes.default"

@@ -14,7 +14,7 @@ from fsspec.callbacks import Callback
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import OutOfRange, PermissionDenied
 from pyalluxio.fsspec import AlluxioFileSystem
-from tests.unit.client.small_cluster import SmallCluster, small_cluster
+from tests.support.client.small_cluster import SmallCluster, small_cluster
 
 OLD, NEW = b"old" * 100, b"new" * 200
 

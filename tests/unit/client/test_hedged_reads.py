@@ -16,8 +16,8 @@ from pyalluxio.client.ownership import owner
 from pyalluxio.client.read import file_sources
 from pyalluxio.errors import OutOfRange
 from pyalluxio.hedging import policy
-from tests.unit.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
-from tests.waiting import until
+from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
+from tests.support.waiting import until
 
 DATA = random.Random(7).randbytes(BLOCK)
 WITHIN_S = 30

@@ -19,8 +19,8 @@ from pyalluxio.wire.gen.own_jobs_pb2 import FailedFile, JobFacts
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import GRPCIO, Server
-from tests.ports import free_port
-from tests.unit.client.small_cluster import QUICK
+from tests.support.client.small_cluster import QUICK
+from tests.support.ports import free_port
 
 NUMBER = 17
 

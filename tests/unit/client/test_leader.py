@@ -9,7 +9,7 @@ import pytest
 
 from pyalluxio.client.masters.leader import ClusterInfo, LeaderFinder, StandsBy
 from pyalluxio.errors import AlluxioError, NoLeader, NotFound, Unavailable
-from tests.waiting import until
+from tests.support.waiting import until
 
 MASTERS = ("m1:1", "m2:2", "m3:3")
 

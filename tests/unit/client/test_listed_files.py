@@ -14,8 +14,8 @@ from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.read import block_folders, listed_files
 from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import NotFound
-from tests.unit.client.small_cluster import BLOCK, SmallCluster, small_cluster
-from tests.waiting import until
+from tests.support.client.small_cluster import BLOCK, SmallCluster, small_cluster
+from tests.support.waiting import until
 
 NAMES = [f"/d/{number}" for number in range(10)]
 BLOCKS = (BlockInfo(1, 5, 0, (BlockLocation(1, WorkerAddress("h", 1, 2), "MEM", "MEM"),)),)

@@ -16,8 +16,8 @@ from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.methods import method
-from tests.unit.client.small_cluster import small_cluster
-from tests.waiting import until
+from tests.support.client.small_cluster import small_cluster
+from tests.support.waiting import until
 
 EXISTS = method(FILES, "Exists")
 REQUEST = pb.ExistsPRequest(path="/a")

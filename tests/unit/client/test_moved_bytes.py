@@ -7,8 +7,8 @@ from typing import Any, cast
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.client.moved_bytes import MovedBytes
 from pyalluxio.errors import Unavailable
-from tests.configuration import conf_of
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
 
 
 class Master:

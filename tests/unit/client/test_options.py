@@ -11,7 +11,7 @@ from pyalluxio.client.file_info import AclEntry
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 DEFAULTS = options.Defaults()
 

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.unit.client.small_cluster import small_cluster
+from tests.support.client.small_cluster import small_cluster
 
 SHARED = """
 import multiprocessing, os, sys, threading

@@ -26,7 +26,7 @@ from pyalluxio.client.policy import (
     worker_for_block,
 )
 from pyalluxio.errors import BlockHasNoCopy, Status, Unavailable
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 MB = 1 << 20
 RESERVED = "alluxio.user.block.avoid.eviction.policy.reserved.size.bytes"

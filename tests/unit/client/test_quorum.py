@@ -17,7 +17,7 @@ from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import GRPCIO, Server
-from tests.waiting import until
+from tests.support.waiting import until
 
 JOURNALS = ("m1:19200", "m2:19200", "m3:19200")
 

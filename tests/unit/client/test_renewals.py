@@ -14,7 +14,7 @@ from pyalluxio.client.masters.renewals import Renewals
 from pyalluxio.client.options import Defaults
 from pyalluxio.errors import FileDoesNotExist, Unavailable
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from tests.waiting import until
+from tests.support.waiting import until
 
 BESIDE = "/d/f.alluxio.0x0000000000000001.tmp"
 MOVED = "/e/f.alluxio.0x0000000000000001.tmp"

@@ -17,7 +17,7 @@ from pyalluxio.errors import (
     PermissionDenied,
     Unavailable,
 )
-from tests.unit.client.small_cluster import BLOCK, CHUNK, SmallCluster, small_cluster
+from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, small_cluster
 from tests.unit.client.test_blocking import connect
 from tests.unit.client.test_files import DATA, write
 

@@ -12,7 +12,7 @@ from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.processes import troubleshooting_data
 from pyalluxio.wire.auth.credentials import TOKEN_PREFIX
 from pyalluxio.wire.auth.tls import ENABLED
-from tests.certificates import Authority
+from tests.support.certificates import Authority
 
 FIRST, SECOND = (TOKEN_PREFIX + letter * 43 for letter in "ab")
 JWT = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"

@@ -14,8 +14,8 @@ import pyalluxio
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.tracebacks import FRAMES_MAX, cut
 from pyalluxio.errors import AlluxioError, OutOfSpace
-from tests.ports import free_port
-from tests.unit.client.small_cluster import small_cluster
+from tests.support.client.small_cluster import small_cluster
+from tests.support.ports import free_port
 from tests.unit.client.test_blocking import connect
 
 

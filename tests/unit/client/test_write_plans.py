@@ -11,7 +11,7 @@ from pyalluxio import FileSystem
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.client.write.plan import Support, WritePlan, choose_plan
 from pyalluxio.errors import Unavailable
-from tests.unit.client.small_cluster import small_cluster
+from tests.support.client.small_cluster import small_cluster
 
 SMALL, STREAMED, LINKED = WritePlan.SMALL, WritePlan.STREAMED, WritePlan.LINKED
 KB = 1 << 10

@@ -7,7 +7,7 @@ import pytest
 from pyalluxio.conf import addresses
 from pyalluxio.conf.addresses import AuthorityKind
 from pyalluxio.errors import AlluxioError, ConfigurationError, InvalidArgument
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 JOURNAL = "alluxio.master.embedded.journal.addresses"
 RPC = "alluxio.master.rpc.addresses"

@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.conf import MASK, TABLE, Configuration, Machine, load
 from pyalluxio.conf.sources import Setting, Source
 from pyalluxio.errors import ConfigurationError
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 BLOCK_SIZE = "alluxio.user.block.size.bytes.default"
 

@@ -11,7 +11,7 @@ import pytest
 from pyalluxio.conf import Machine, addresses
 from pyalluxio.conf.control_groups import limits_bytes, limits_cpus
 from pyalluxio.conf.host import process_user
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 @pytest.mark.parametrize(

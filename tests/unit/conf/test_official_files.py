@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.conf import validate
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def warnings(folder: Path) -> list[str]:

@@ -14,7 +14,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.hosts import host_files
 from pyalluxio.proxy.access_keys import AccessKeys, Key
 from pyalluxio.web.auth.accounts import Accounts
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 WAYS: dict[str, Callable[[str], bytes]] = {
     "with a mark": lambda text: text.encode("utf-8-sig"),

@@ -10,7 +10,7 @@ from pyalluxio.conf import templates, values
 from pyalluxio.conf.computed import COMPUTED
 from pyalluxio.conf.removed import _REMOVED, _SUCCESSORS, advice, is_removed
 from pyalluxio.conf.table import TABLE, is_secret
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 # Keys that 2.9.6 does not know; official programs pass over them.
 OWN_KEYS = {

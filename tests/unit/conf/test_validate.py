@@ -6,7 +6,7 @@ import pytest
 
 from pyalluxio.conf import validate
 from pyalluxio.errors import ConfigurationError
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 JOURNAL = "alluxio.master.embedded.journal.addresses"
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.fuse.kernel import callers
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 AT_FDCWD, OPENAT2 = -100, 437
 

@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from pyalluxio.fuse.write import replace_lock
-from tests.unit.client.master_in_process import Files
-from tests.unit.master.master_harness import Disk
+from tests.support.client.master_in_process import Files
+from tests.support.master.master_harness import Disk
 
 
 async def test_one_holder_at_a_time() -> None:

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import grpc
 import pytest
-from tests.certificates import Authority, Files
-from tests.ports import free_port
-from tests.unit.journal.transport_member import HOST, Member, heartbeat
-from tests.waiting import wait_until
+from tests.support.certificates import Authority, Files
+from tests.support.journal.transport_member import HOST, Member, heartbeat
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 from pyalluxio.journal.transport.admission import ALLOWED, Admission
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 from cryptography import x509
-from tests.certificates import Authority, Files
-from tests.ports import free_port
-from tests.unit.journal.transport_member import HOST, Member, answer_to, append, heartbeat, peer_at
-from tests.waiting import wait_until
+from tests.support.certificates import Authority, Files
+from tests.support.journal.transport_member import HOST, Member, answer_to, append, heartbeat, peer_at
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 from pyalluxio.errors import PermissionDenied
 from pyalluxio.journal.transport.admission import Admission

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.waiting import until
+from tests.support.waiting import until
 
 from pyalluxio.errors import AlluxioError, ConfigurationError, FailedPrecondition, JournalCorrupt
 from pyalluxio.ids import Index, Term

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 import grpc
 import pytest
 from msgspec.structs import replace
-from tests.waiting import until
+from tests.support.waiting import until
 
 from pyalluxio import errors
 from pyalluxio.ids import Index, Term

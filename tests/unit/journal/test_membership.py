@@ -9,8 +9,8 @@ from pathlib import Path
 
 import grpc
 import pytest
-from tests.unit.journal.quorum import Quorum, address_of
-from tests.waiting import until
+from tests.support.journal.quorum import Quorum, address_of
+from tests.support.waiting import until
 
 from pyalluxio.errors import ReconfigurationInProgress
 from pyalluxio.journal.disk.meta_file import MetaFiles

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.configuration import conf_of
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
 
 from pyalluxio import errors
 from pyalluxio.ids import Index

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.unit.journal import behind_snapshot
+from tests.support.journal import behind_snapshot
 
 from pyalluxio import errors
 from pyalluxio.ids import Index, Term

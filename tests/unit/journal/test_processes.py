@@ -14,10 +14,10 @@ import threading
 import time
 from pathlib import Path
 
-from tests.ports import free_port
-from tests.waiting import wait_until
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
-MEMBER = Path(__file__).with_name("node_member.py")
+MEMBER = Path(__file__).parents[2] / "support/journal/node_member.py"
 KILLS = int(os.environ.get("KILLS", "3"))
 
 

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.unit.journal.quorum import OPTIONS, Member, Quorum, SyncedFiles, address_of
-from tests.waiting import until
+from tests.support.journal.quorum import OPTIONS, Member, Quorum, SyncedFiles, address_of
+from tests.support.waiting import until
 
 from pyalluxio import errors
 from pyalluxio.ids import Index

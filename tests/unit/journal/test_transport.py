@@ -18,9 +18,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from tests.ports import free_port
-from tests.unit.journal.transport_member import FIRST_PROBE_ID, HOST, Member, append, heartbeat, peer_at
-from tests.waiting import wait_until
+from tests.support.journal.transport_member import FIRST_PROBE_ID, HOST, Member, append, heartbeat, peer_at
+from tests.support.ports import free_port
+from tests.support.waiting import wait_until
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ids import Index, Term
@@ -44,7 +44,7 @@ from pyalluxio.raft.messages import (
 from pyalluxio.wire.gen import ratis_pb2
 
 ROOT = Path(__file__).parents[3]
-MEMBER = "tests.unit.journal.transport_member"
+MEMBER = "tests.support.journal.transport_member"
 STOP_TIMEOUT_S = 30.0
 LAST = LogPosition(Term(0), Index(0))
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from tests.unit.journal.quorum import OPTIONS, Member, Quorum
-from tests.waiting import until, until_answered
+from tests.support.journal.quorum import OPTIONS, Member, Quorum
+from tests.support.waiting import until, until_answered
 
 from pyalluxio import errors
 from pyalluxio.journal.disk.folder import JournalFolder

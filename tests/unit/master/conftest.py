@@ -9,9 +9,9 @@ import pytest
 
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.state.tx import Store
-from tests.dict_store import DictStore
-from tests.scale import sample
-from tests.unit.master.namespace import Namespace
+from tests.support.master.dict_store import DictStore
+from tests.support.master.namespace import Namespace
+from tests.support.scale import sample
 
 
 @pytest.fixture(params=sample(["dict", "lmdb"], "lmdb"))

@@ -17,7 +17,7 @@ from pyalluxio.master.id_map import IdMap
 from pyalluxio.master.persist.persist_queue import PersistQueue
 from pyalluxio.master.state.acl import plain
 from pyalluxio.master.state.inode import Inode
-from tests.collector import entries_looked_at
+from tests.support.collector import entries_looked_at
 
 COUNT = 20_000
 

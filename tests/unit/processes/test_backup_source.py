@@ -10,7 +10,7 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.processes import installation
 from pyalluxio.processes.master import backup_source
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def test_a_backup_is_refused_where_there_is_a_namespace(tmp_path: Path) -> None:

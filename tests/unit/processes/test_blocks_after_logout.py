@@ -9,7 +9,7 @@ import pytest
 from pyalluxio.processes import blocks_after_logout
 from pyalluxio.processes.validation import this_host
 from pyalluxio.processes.validation.plan import Finding, Member, Plan
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 FOLDER = "/dev/shm/alluxio-1000"
 

@@ -1,4 +1,4 @@
-"""`init first-start` on real folders and ports; tests/e2e/test_chart_pods.py has it with running masters."""
+"""`init first-start` on real folders and ports; tests/e2e/install/test_chart_pods.py has it with running masters."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import pytest
 from pyalluxio.errors import ConfigurationError, FailedPrecondition, Unavailable
 from pyalluxio.journal.disk.format import is_formatted
 from pyalluxio.processes.setup.first_start import FirstStart
-from tests.configuration import conf_of
-from tests.ports import free_port
+from tests.support.configuration import conf_of
+from tests.support.ports import free_port
 
 
 @pytest.fixture(autouse=True)

@@ -8,7 +8,7 @@ from pyalluxio.journal.quorum.survivors import Answer
 from pyalluxio.processes.setup.force_quorum import answers_of, witnesses
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def info(*members: str, answered_by: str = "", leader: str = "", recovering: str = "") -> pb.GetQuorumInfoPResponse:

@@ -19,7 +19,7 @@ from pyalluxio.processes.setup import format as formatting
 from pyalluxio.raft.messages import Entry, EntryKind
 from pyalluxio.worker.disk.blocks import BlockFiles
 from pyalluxio.worker.store import Location
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 from tests.unit.processes.conftest import MakeProcess
 
 

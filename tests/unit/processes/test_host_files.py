@@ -9,7 +9,7 @@ import pytest
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.hosts import host_files
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def read(folder: Path, text: str) -> list[tuple[str, bool]]:

@@ -12,9 +12,9 @@ from pyalluxio.processes.local.starting import Port
 from pyalluxio.processes.master import job_port
 from pyalluxio.processes.master.job_port import JobPort
 from pyalluxio.wire.server.server import Server
-from tests.configuration import conf_of
-from tests.ports import free_port
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.ports import free_port
+from tests.support.waiting import until
 
 HOST = "127.0.0.1"
 

@@ -15,7 +15,7 @@ from pyalluxio.cli.cluster import process_status
 from pyalluxio.errors import Unavailable
 from pyalluxio.processes.local import local_process
 from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 from tests.unit.processes.conftest import MakeProcess
 
 TIMEOUT_S = 20.0

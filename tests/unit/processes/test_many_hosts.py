@@ -14,9 +14,9 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.hosts import many_hosts, ssh
 from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result, Watcher
-from tests.configuration import conf_of
-from tests.fake_ssh import FakeSsh
-from tests.waiting import wait_until
+from tests.support.configuration import conf_of
+from tests.support.fake_ssh import FakeSsh
+from tests.support.waiting import wait_until
 
 HERE = Host("localhost", is_local=True)
 THERE = Host("host2", "conf/workers:2")

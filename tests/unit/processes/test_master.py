@@ -14,8 +14,8 @@ from pyalluxio.processes.local import ready
 from pyalluxio.processes.master import master
 from pyalluxio.processes.master.master import MasterProcess, hand_over, rpc_addresses
 from pyalluxio.raft.messages import PeerId, Role
-from tests.configuration import conf_of
-from tests.ports import free_port
+from tests.support.configuration import conf_of
+from tests.support.ports import free_port
 
 
 async def test_an_unformatted_journal_gets_no_store(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.processes.local.local_process import LocalProcess
 from pyalluxio.processes.setup import format as formatting
 from pyalluxio.processes.setup.memory_folder import KEY, refuse_foreign
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def conf(folder: Path, user_id: int, **properties: str) -> Configuration:

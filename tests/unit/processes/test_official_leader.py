@@ -19,8 +19,8 @@ from pyalluxio.wire.server import version_service
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import Server
 from pyalluxio.wire.server.version_service import ServiceVersionService
-from tests.configuration import conf_of
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
 
 VERSION = method(version_service.SERVICE, "getServiceVersion")
 OPTIONS = ChannelOptions(user="root")

@@ -7,7 +7,7 @@ import pytest
 from pyalluxio.errors import AccessDenied
 from pyalluxio.processes.worker.superusers import superusers_of_worker
 from pyalluxio.wire.auth.groups import GroupMapping
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 def test_members_of_each_supergroup_may(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,7 +14,7 @@ from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.rolling_masters import LiveQuorum, Master, RollingRestart, Stopped
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 
 @dataclass

@@ -16,8 +16,8 @@ from pyalluxio.master.namespace.operations import root_mount
 from pyalluxio.processes.master import root_storage
 from pyalluxio.processes.master.root_storage import check_root_storage
 from pyalluxio.ufs.registry import open as open_ufs
-from tests.configuration import conf_of
-from tests.s3_server import S3Server
+from tests.support.configuration import conf_of
+from tests.support.storage.s3_server import S3Server
 
 ROOT = "alluxio.master.mount.table.root"
 

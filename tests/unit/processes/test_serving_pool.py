@@ -20,9 +20,9 @@ from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
 from pyalluxio.worker.serving.lending import Lender
-from tests.configuration import conf_of
-from tests.ports import free_port
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.ports import free_port
+from tests.support.waiting import until
 
 NO_STREAMS: Any = None
 

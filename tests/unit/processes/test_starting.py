@@ -15,8 +15,8 @@ from pyalluxio.processes.local import local_process, starting
 from pyalluxio.processes.local.local_process import LocalProcess, StartFailed
 from pyalluxio.processes.local.proc import Identity
 from pyalluxio.processes.local.starting import Interrupted, Port
+from tests.support.waiting import wait_until
 from tests.unit.processes.conftest import MakeProcess
-from tests.waiting import wait_until
 
 TIMEOUT_S = 20.0
 

@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.conf import Configuration
 from pyalluxio.processes.troubleshooting_data import Wanted, collect
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 SECRET = "hunter2-and-more"
 LINES = """\

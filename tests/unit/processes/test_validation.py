@@ -18,9 +18,9 @@ from pyalluxio.processes.validation.plan import Finding, Member, Plan, answer, a
 from pyalluxio.processes.validation.ports import Listener, Target, unreachable
 from pyalluxio.processes.validation.separate_process import SeparateProcess
 from pyalluxio.processes.validation.storage import StorageCheck, new_mark, put_mark, remove_mark
-from tests.configuration import conf_of
-from tests.ports import free_port
-from tests.unit.journal import behind_snapshot
+from tests.support.configuration import conf_of
+from tests.support.journal import behind_snapshot
+from tests.support.ports import free_port
 
 GB = 1 << 30
 

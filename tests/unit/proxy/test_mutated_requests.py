@@ -22,7 +22,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, completing, conditions, documents
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.ufs.attributes import tags_of
-from tests.mutation import mutants
+from tests.support.mutation import mutants
 from tests.unit.proxy.test_signatures import CHUNKS, content_of
 
 KEYS = {"ANNKEY": Key("secret-of-ann", "ann")}

@@ -19,9 +19,9 @@ from pyalluxio.proxy import connections, exchange, file_content
 from pyalluxio.proxy.exchange import ClientGone, Exchange
 from pyalluxio.proxy.file_content import PIECE_BYTES
 from pyalluxio.wire.auth.tls import Tls
-from tests.certificates import Authority
-from tests.scale import IS_FULL
-from tests.waiting import pace, until, wait_until
+from tests.support.certificates import Authority
+from tests.support.scale import IS_FULL
+from tests.support.waiting import pace, until, wait_until
 
 HOST = "127.0.0.1"
 BUFFER_BYTES = 32 << 10

@@ -21,8 +21,8 @@ from pyalluxio.web.sources.master_facts import Persists
 from pyalluxio.web.views import cached
 from pyalluxio.web.views.calls import calls
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
-from tests.unit.master.namespace import Namespace
-from tests.unit.web.cluster_facts import Answer, facts, pages, visit
+from tests.support.master.namespace import Namespace
+from tests.support.web.cluster_facts import Answer, facts, pages, visit
 
 
 class Site:

@@ -15,7 +15,7 @@ from pyalluxio.web.sources.storage_spaces import REFRESH_S, StorageSpaces
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import NetAddress
-from tests.waiting import until
+from tests.support.waiting import until
 
 
 def answer(of: str, leader: str, web_port: int) -> pb.GetQuorumInfoPResponse:

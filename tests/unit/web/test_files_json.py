@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.web.pages import files_json
-from tests.unit.web.cluster_facts import facts, pages, visit
+from tests.support.web.cluster_facts import facts, pages, visit
 from tests.unit.web.test_activity_pages import Site as ActiveSite
 from tests.unit.web.test_namespace_pages import Site
 

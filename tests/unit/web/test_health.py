@@ -11,7 +11,7 @@ from pyalluxio.journal.status import JournalStatus
 from pyalluxio.raft.messages import Role
 from pyalluxio.web import health
 from pyalluxio.web.health import LAG_MAX_ENTRIES, Readiness, of_master
-from tests.unit.web.cluster_facts import journal, visit
+from tests.support.web.cluster_facts import journal, visit
 
 LEADERLESS = "No leader: 1 of 3 members can be reached, 2 are needed; h2:19200, h3:19200 do not answer."
 

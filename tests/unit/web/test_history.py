@@ -10,7 +10,7 @@ from pyalluxio.raft.messages import PeerId
 from pyalluxio.web.sources.history import STEPS_MAX, History, Reading
 from pyalluxio.web.views.activity import charts
 from pyalluxio.web.views.master import master
-from tests.unit.web.cluster_facts import NOW_MS, facts, pages, visit
+from tests.support.web.cluster_facts import NOW_MS, facts, pages, visit
 
 
 class Master:

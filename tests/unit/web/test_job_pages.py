@@ -17,7 +17,7 @@ from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.jobs import SAVE_WAIT_S
 from pyalluxio.web.pages import job_pages
 from pyalluxio.web.views import jobs as views
-from tests.unit.web.cluster_facts import GB, NOW_MS, Answer, facts, pages, visit
+from tests.support.web.cluster_facts import GB, NOW_MS, Answer, facts, pages, visit
 from tests.unit.web.test_activity_pages import Site
 
 ATTACK = "<img src=x onerror=alert(1)>"

@@ -12,7 +12,7 @@ import pytest
 from pyalluxio.obs import log
 from pyalluxio.web.sources import log_files
 from pyalluxio.web.sources.log_files import LogFiles, LogRecord
-from tests.unit.web.cluster_facts import Answer, facts, pages, visit
+from tests.support.web.cluster_facts import Answer, facts, pages, visit
 
 LINE = "2026-12-17 21:00:0{},000 {:5} pyalluxio.x - {}"
 OPEN = facts().conf.with_overrides({"alluxio.security.authorization.permission.enabled": "false"})

@@ -17,9 +17,9 @@ from pyalluxio.web.auth.accounts import Accounts, Person
 from pyalluxio.web.auth.attempts import OF_ALL_MAX, OF_ONE_ADDRESS_MAX, PERIOD_S, Attempts
 from pyalluxio.web.auth.login import own_address
 from pyalluxio.web.auth.sessions import Sessions
-from tests.unit.web.cluster_facts import facts, pages, visit
-from tests.unit.web.person import FORM, OWN_ORIGIN
-from tests.unit.web.person import Person as Browser
+from tests.support.web.cluster_facts import facts, pages, visit
+from tests.support.web.person import FORM, OWN_ORIGIN
+from tests.support.web.person import Person as Browser
 
 PASSWORD, TOKEN = "correct horse", "0123456789abcdef"
 

@@ -9,7 +9,7 @@ import pytest
 from pyalluxio.master.cluster.config_report import ServerConfiguration
 from pyalluxio.master.metastore.journal_disk import JournalDisk
 from pyalluxio.web.sources.master_facts import MasterFacts
-from tests.unit.web.cluster_facts import GB, facts, pages, visit, workers
+from tests.support.web.cluster_facts import GB, facts, pages, visit, workers
 
 # What the answers of a 2.9.6 cluster had, wherever in them, besides what other tests look at.
 KEYS = {

@@ -11,8 +11,8 @@ from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.other_masters import Follower, PeerReports
 from pyalluxio.web.views.master import master
-from tests.configuration import conf_of
-from tests.unit.web.cluster_facts import JOURNALS, facts, journal, pages, visit, workers
+from tests.support.configuration import conf_of
+from tests.support.web.cluster_facts import JOURNALS, facts, journal, pages, visit, workers
 
 SECRET = "hunter2"
 

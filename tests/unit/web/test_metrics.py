@@ -14,7 +14,7 @@ from pyalluxio.obs.exposition import Numbers, text_of
 from pyalluxio.obs.histogram import Histogram, together
 from pyalluxio.obs.known_metrics import METRICS, known
 from pyalluxio.web import metrics
-from tests.unit.web.cluster_facts import visit
+from tests.support.web.cluster_facts import visit
 
 
 def histogram(*seconds: float) -> Histogram:

@@ -24,8 +24,8 @@ from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.web.sources import contents
 from pyalluxio.web.sources.contents import Contents
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
-from tests.unit.master.namespace import BLOCK, Namespace
-from tests.unit.web.cluster_facts import Answer, facts, pages, visit
+from tests.support.master.namespace import BLOCK, Namespace
+from tests.support.web.cluster_facts import Answer, facts, pages, visit
 
 ATTACK = "<img src=x onerror=alert(1)>"
 

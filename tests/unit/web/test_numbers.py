@@ -7,7 +7,7 @@ from pyalluxio.master.metastore.journal_disk import JournalDisk
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views.numbers import NumbersView, of_master, of_worker
 from pyalluxio.wire.server.call_times import CallTimes
-from tests.unit.web.cluster_facts import GB, NOW_MS, facts, pages, visit
+from tests.support.web.cluster_facts import GB, NOW_MS, facts, pages, visit
 from tests.unit.web.test_worker_pages import pages as worker_pages
 from tests.unit.web.test_worker_pages import state
 

@@ -20,7 +20,7 @@ from pyalluxio.web.sources.other_masters import reports_from
 from pyalluxio.web.views.master import master
 from pyalluxio.wire.gen import journal_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
-from tests.unit.web.cluster_facts import GB, NOW_MS, facts, journal, workers
+from tests.support.web.cluster_facts import GB, NOW_MS, facts, journal, workers
 
 FULL = {"journal": replace(journal(), is_disk_full=True), "journal_disk": JournalDisk("", "/", GB, GB, 12 << 20)}
 

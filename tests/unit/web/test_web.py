@@ -18,9 +18,9 @@ from pyalluxio.errors import ConfigurationError
 from pyalluxio.web.server import WebServer, bind
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.wire.auth.tls import Tls, client_context
-from tests.certificates import Authority
-from tests.ports import has_ipv6_loopback
-from tests.unit.web.cluster_facts import facts, pages
+from tests.support.certificates import Authority
+from tests.support.ports import has_ipv6_loopback
+from tests.support.web.cluster_facts import facts, pages
 
 KEY = "alluxio.master.web.port"
 

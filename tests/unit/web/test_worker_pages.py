@@ -12,8 +12,8 @@ from pyalluxio.web import worker_app
 from pyalluxio.web.views.worker import worker
 from pyalluxio.web.worker_app import WorkerPages
 from pyalluxio.wire.server.call_times import CallTimes
-from tests.configuration import conf_of
-from tests.unit.web.cluster_facts import GB, visit
+from tests.support.configuration import conf_of
+from tests.support.web.cluster_facts import GB, visit
 
 PAGES = {"h1:19998": "http://h1:19999/"}
 

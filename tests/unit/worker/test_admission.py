@@ -11,10 +11,10 @@ import pytest
 from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.rpc import cache_requests
-from tests.cache_traces import GOALS, Loads, Use
-from tests.unit.worker.harness import WorkerUnderTest, running_worker
+from tests.support.cache_traces import GOALS, Loads, Use
+from tests.support.waiting import until
+from tests.support.worker.harness import WorkerUnderTest, running_worker
 from tests.unit.worker.test_spare_replicas import DATA, fetched_bytes, load, request_spare, stored
-from tests.waiting import until
 
 BLOCK_COUNT, READERS = 30, 6
 KEPT = [block_id(number, 0) for number in range(1, 4)]

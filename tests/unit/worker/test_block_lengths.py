@@ -19,9 +19,9 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.store import DirectorySpec
-from tests.unit.worker.fake_master import running_master
-from tests.unit.worker.harness import running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.fake_master import running_master
+from tests.support.worker.harness import running_worker
 
 A, B, C = (block_id(n, 0) for n in (1, 2, 3))
 HOUR_S = 3600.0

@@ -12,8 +12,8 @@ from pyalluxio.ids import block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
-from tests.unit.worker.harness import MOUNT_ID, TASKS_MAX, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, TASKS_MAX, WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(1, 1)
 

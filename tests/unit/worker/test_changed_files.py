@@ -13,7 +13,7 @@ from pyalluxio.ids import block_id, file_id_of_block
 from pyalluxio.ufs import UfsReader
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
-from tests.unit.worker.harness import MOUNT_ID, NamesOfOneFile, WorkerUnderTest, running_worker
+from tests.support.worker.harness import MOUNT_ID, NamesOfOneFile, WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(1, 1)
 OLD, NEW = b"old!" * 1000, b"new!" * 1000

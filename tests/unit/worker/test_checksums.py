@@ -54,8 +54,8 @@ from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.ufs.head_starts import append_block
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 A, B = BlockId(1 << 24), BlockId(2 << 24)
 CONTENT = random.Random(43).randbytes(5 * SPAN_BYTES + 1234)

@@ -27,7 +27,7 @@ from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters.lowered_quota import ASKED_AT_ONCE, settle
 from pyalluxio.worker.store import DirectorySpec
-from tests.waiting import until
+from tests.support.waiting import until
 
 WRITER = SessionId(5)
 OWN_ID = 7

@@ -17,8 +17,8 @@ from pyalluxio.wire.gen import block_link_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker.rpc.service import BLOCK_LINKS
 from pyalluxio.worker.ufs import head_starts
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 BLOCK_BYTES = 1000
 UPLOAD = 77

@@ -20,7 +20,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec, Location
-from tests.waiting import until
+from tests.support.waiting import until
 
 WRITER = SessionId(5)
 A, B, C = (block_id(n, 0) for n in (1, 2, 3))

@@ -14,8 +14,8 @@ from pyalluxio.ids import block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.serving import leases
-from tests.unit.worker.harness import WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(2, 0)
 DATA = bytes(range(251)) * 4000

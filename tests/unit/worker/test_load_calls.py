@@ -11,8 +11,8 @@ from pyalluxio.ids import block_id
 from pyalluxio.master.jobs.file_parts import Block
 from pyalluxio.master.jobs.load.load_calls import LoadCalls
 from pyalluxio.wire.client.channel import ChannelOptions
-from tests.ports import free_port
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.ports import free_port
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 
 def block_of(worker: WorkerUnderTest, number: int, name: str, length: int, **other: int) -> Block:

@@ -15,7 +15,7 @@ from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
-from tests.waiting import until
+from tests.support.waiting import until
 
 WRITER = SessionId(0x1234ABCD)
 A, B = block_id(1, 0), block_id(1, 1)

@@ -29,7 +29,7 @@ from pyalluxio.worker.masters.report_calls import ReportCalls
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.freeing import free_all
 from pyalluxio.worker.store import BlockStore, DirectorySpec
-from tests.scale import rounds
+from tests.support.scale import rounds
 
 USUAL_BLOCKS = 5000
 BLOCKS = rounds("PYALLUXIO_WORKER_BLOCKS", USUAL_BLOCKS, 1_000_000)

@@ -31,10 +31,10 @@ from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.master_link import BLOCKS, FILES, MasterLink
 from pyalluxio.worker.masters.reporting import KnownLeader, Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
-from tests.configuration import conf_of
-from tests.unit.worker.fake_master import FakeMaster
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
+from tests.support.worker.fake_master import FakeMaster
 from tests.unit.worker.test_reports import ADDRESS, A, B, in_background, open_blocks, put, reported
-from tests.waiting import until
 
 INTERVAL_S = 0.05
 SETTINGS = ReportSettings(interval_s=INTERVAL_S, rpc_timeout_s=60)

@@ -24,7 +24,7 @@ from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.sending import small_range
 from pyalluxio.worker.store.passes import Passes
 from pyalluxio.worker.store.policy import Policy
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 SIZE = 100
 

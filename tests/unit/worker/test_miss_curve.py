@@ -17,10 +17,10 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.store import BlockStore, DirectorySpec, SimulatedCache, miss_curve
 from pyalluxio.worker.store.miss_curve import MissCurve
-from tests.cache_traces import BLOCK_BYTES, LOADS, Loads, Trace, hit_percent
-from tests.scale import IS_FULL
-from tests.unit.worker.harness import running_worker
-from tests.waiting import until
+from tests.support.cache_traces import BLOCK_BYTES, LOADS, Loads, Trace, hit_percent
+from tests.support.scale import IS_FULL
+from tests.support.waiting import until
+from tests.support.worker.harness import running_worker
 
 POINTS_MAX = 5
 SEED = 1

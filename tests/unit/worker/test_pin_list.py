@@ -23,8 +23,8 @@ from pyalluxio.worker.masters.pins import PinList
 from pyalluxio.worker.store.block_store import BlockStore
 from pyalluxio.worker.store.file_ids import FileIds
 from pyalluxio.worker.store.tiers import DirectorySpec
-from tests.collector import entries_looked_at
-from tests.dict_store import DictStore, DictTx
+from tests.support.collector import entries_looked_at
+from tests.support.master.dict_store import DictStore, DictTx
 
 CALL = Call(Identity("worker", "worker"))
 

@@ -16,7 +16,7 @@ from pyalluxio.worker.store.history import History, Record
 from pyalluxio.worker.store.passes import Passes
 from pyalluxio.worker.store.policy import Policy
 from pyalluxio.worker.store.recency import Recency
-from tests.cache_traces import BLOCK_BYTES, GOALS, LOADS, Loads, Trace, Use, hit_percent
+from tests.support.cache_traces import BLOCK_BYTES, GOALS, LOADS, Loads, Trace, Use, hit_percent
 
 MB = BLOCK_BYTES
 SESSION = SessionId(1)

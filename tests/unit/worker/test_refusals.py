@@ -11,8 +11,8 @@ from pyalluxio.errors import InvalidArgument, Status
 from pyalluxio.ids import block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.ufs.ufs_mounts import Mount
-from tests.memory_ufs import MemoryUfs
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.storage.memory_ufs import MemoryUfs
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 A = block_id(1, 0)
 

@@ -12,8 +12,8 @@ from pyalluxio.master.jobs.file_parts import Block
 from pyalluxio.master.replication.worker_calls import WorkerCalls
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
-from tests.ports import free_port
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.ports import free_port
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 BLOCK = block_id(1, 0)
 DATA = b"0123456789" * 100

@@ -33,9 +33,9 @@ from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.shared_folder import SharedFolder
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
-from tests.configuration import conf_of
-from tests.unit.worker.fake_master import FakeMaster, running_master
-from tests.waiting import until
+from tests.support.configuration import conf_of
+from tests.support.waiting import until
+from tests.support.worker.fake_master import FakeMaster, running_master
 
 WRITER = SessionId(5)
 A, B, C = block_id(1, 0), block_id(1, 1), block_id(2, 0)

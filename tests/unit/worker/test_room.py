@@ -24,9 +24,9 @@ from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.store.shares import Rules
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 from tests.unit.worker.test_local_blocks import open_at, put
-from tests.waiting import until
 
 MB = 1 << 20
 DATA = random.Random(41).randbytes(3 * MB)

@@ -28,8 +28,8 @@ from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import DATA_WITH_FILE, FRAMING, WINDOW_BYTES, Answer, Exchange, Link
 from pyalluxio.worker.serving.upkeep import Keeper, Reporter
-from tests.unit.worker.harness import no_upkeep
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import no_upkeep
 
 NO_STREAMS: Any = None
 

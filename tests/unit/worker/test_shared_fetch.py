@@ -24,8 +24,8 @@ from pyalluxio.worker.disk import open_pages, page_file
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
 from pyalluxio.worker.ufs import shared_fetch, small_objects, stored_ranges
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 BLOCK = 1 << 24
 CONTENT = random.Random(1).randbytes(1050)

@@ -15,7 +15,7 @@ from pyalluxio.worker.store import shares as module
 from pyalluxio.worker.store.accounts import Priority
 from pyalluxio.worker.store.saved_policy import restore, saved
 from pyalluxio.worker.store.shares import Quota, Rules
-from tests.cache_traces import LOADS, Loads, Use, hit_percent
+from tests.support.cache_traces import LOADS, Loads, Use, hit_percent
 from tests.unit.worker.test_policy import MB, new_store
 
 SESSION, BLOCKS = SessionId(1), 60

@@ -21,8 +21,8 @@ from pyalluxio.worker.ufs import small_objects
 from pyalluxio.worker.ufs.small_objects import OVERHEAD_BYTES, SmallObjects
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 CONTENT = bytes(range(250)) * 4
 A, B = BlockId(1 << 24), BlockId((1 << 24) + 1)

@@ -27,8 +27,8 @@ from pyalluxio.worker.rpc.owner_relay import OwnerRelay, Target
 from pyalluxio.worker.store import Role, heat
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 MB = 1 << 20
 DATA = random.Random(1).randbytes(100_000)

@@ -30,8 +30,8 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
-from tests.unit.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.waiting import until
+from tests.support.waiting import until
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(1, 1)
 DATA = bytes(range(256)) * 10_000  # 2.56 MB: several chunks, none of them equal to its neighbour's

@@ -7,7 +7,7 @@ import pytest
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.worker.disk.tier_config import TierDirectory, permissions, tier_directories
 from pyalluxio.worker.store import DirectorySpec
-from tests.configuration import conf_of
+from tests.support.configuration import conf_of
 
 LEVEL = "alluxio.worker.tieredstore.level"
 

@@ -19,7 +19,7 @@ from pyalluxio.ufs.local import host_mounts
 from pyalluxio.ufs.local.known_folder import FolderWatch
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from tests.unit.worker.harness import running_worker
+from tests.support.worker.harness import running_worker
 
 BLOCK = block_id(1, 0)
 DATA = random.Random(1).randbytes(100_000)

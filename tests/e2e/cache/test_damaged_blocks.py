@@ -1,0 +1,186 @@
+"""A bit of a cached block changes: no reader gets it, it is not persisted, and the cluster mends it where it can."""
+
+from __future__ import annotations
+
+import base64
+import json
+import random
+import re
+import urllib.request
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.errors import DataLoss
+from pyalluxio.wire.blocks.checksums import crc32c
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
+from tests.support.storage.odd_service import Answer, Matches, Request, odd_service
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
+from tests.unit.worker.test_checksums import flip
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+CONTENT = random.Random(43).randbytes(9 << 20)  # its checksums are a file
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    worker = {"alluxio.worker.block.scrub.rate": "0"}
+    with clusters.running(tmp_path_factory.mktemp("damage"), worker=worker) as running:
+        yield running
+
+
+@pytest.fixture
+def fs(cluster: Cluster) -> Iterator[FileSystem]:
+    with cluster.file_system() as connected:
+        yield connected
+
+
+def block_file(cluster: Cluster, fs: FileSystem, path: str) -> Path:
+    return cluster.tier / str(fs.get_status(path).block_ids[0])
+
+
+def counter(worker: ServerProcess, name: str) -> int:
+    url = f"http://{HOST}:{worker.properties['alluxio.worker.web.port']}/metrics/json/"
+    with urllib.request.urlopen(url, timeout=30) as reply:
+        return sum(each["count"] for key, each in json.load(reply)["counters"].items() if key.startswith(name))
+
+
+def test_readers_on_the_workers_host_get_the_right_bytes(cluster: Cluster, fs: FileSystem) -> None:
+    """They read the block's file themselves, so they have to notice the damage and have the worker mend it."""
+    fs.write_bytes("/read", CONTENT, write_type="CACHE_THROUGH")
+    file, before = block_file(cluster, fs, "/read"), counter(cluster.worker, "Worker.PiecesMended")
+    flip(file, 5 << 20)
+    assert fs.read_bytes("/read") == CONTENT
+    with fs.open_file("/read") as reader:
+        assert reader.pread(0, 10) == CONTENT[:10]
+        flip(file, 1000)
+        assert reader.pread(990, 20) == CONTENT[990:1010]
+    assert file.read_bytes() == CONTENT
+    assert counter(cluster.worker, "Worker.PiecesMended") == before + 2
+
+
+def test_a_damaged_only_copy_is_neither_read_nor_persisted(cluster: Cluster, fs: FileSystem) -> None:
+    """In the under storage the damage would look like the truth for ever."""
+    fs.write_bytes("/only", CONTENT[:100_000], write_type="MUST_CACHE")
+    flip(file := block_file(cluster, fs, "/only"), 99_999)
+    with pytest.raises(DataLoss, match="of /only is damaged"):
+        fs.read_bytes("/only")
+    fs.persist("/only", delay_ms=0)
+    wait_until(lambda: any("not persisted" in line and "of /only is damaged" in line for line in logs(cluster)), 30)
+    assert not (cluster.ufs / "only").exists()
+    wait_until(lambda: any("/only cannot be persisted" in line for line in logs(cluster)), 30)
+    problems = json.loads(cluster.alluxio("info", "doctor", "problems", "--json").stdout)["problems"]
+    assert [each["text"].endswith(": /only.") for each in problems if each["kind"] == "damaged-files"] == [True]
+    with fs.open_file("/only") as reader:
+        assert reader.pread(0, 50_000) == CONTENT[:50_000]
+    assert file.exists()
+    fs.delete("/only")
+
+
+def logs(cluster: Cluster) -> list[str]:
+    return [line for process in cluster.processes for line in process.log_text().splitlines()]
+
+
+def test_a_verifying_load_reports_what_it_found(cluster: Cluster, fs: FileSystem) -> None:
+    """Official clients verify nothing, so an operator checks their data before a job."""
+    for name, write_type in (("good", "MUST_CACHE"), ("mended", "CACHE_THROUGH"), ("lost", "MUST_CACHE")):
+        fs.write_bytes(f"/set/{name}", CONTENT[:1000], write_type=write_type, recursive=True)
+    for name in ("mended", "lost"):
+        flip(block_file(cluster, fs, f"/set/{name}"), 0)
+    for name, write_type in (("gone", "MUST_CACHE"), ("again", "CACHE_THROUGH")):
+        fs.write_bytes(f"/set/{name}", CONTENT[:1000], write_type=write_type)
+        block_file(cluster, fs, f"/set/{name}").unlink()
+    done = cluster.alluxio("fs", "load", "/set", "--verify")
+    assert done.returncode == 1
+    assert "/set: 2,000 cached bytes verified; blocks mended: 2" in done.stderr
+    assert "/set/gone: " in done.stderr
+    assert block_file(cluster, fs, "/set/again").read_bytes() == CONTENT[:1000]
+    assert "2 files of /set could not be loaded" in done.stderr
+    assert "of /set/lost is damaged" in done.stderr
+    assert block_file(cluster, fs, "/set/mended").read_bytes() == CONTENT[:1000]
+    assert "Bytes Verified: 2000B\n\tBlocks Mended: 2" in fs.load_progress("/set", as_json=False)
+
+
+def in_base64(data: bytes) -> str:
+    return base64.b64encode(crc32c(data).to_bytes(4, "big")).decode()
+
+
+@pytest.mark.full
+def test_a_verifying_load_compares_large_objects(cluster: Cluster, fs: FileSystem, s3: S3Server) -> None:
+    """Bytes that change before they reach a worker match its checksums. Wrong claims of a storage cost no block."""
+    content, bucket = CONTENT[: (4 << 20) + 1234], s3.new_bucket()
+    claims = {
+        "crc": {"x-amz-checksum-crc32c": in_base64(content), "x-amz-checksum-type": "FULL_OBJECT"},
+        "google": {"x-goog-hash": f"crc32c={in_base64(content)}, md5=unused"},
+        "mistaken": {"x-amz-checksum-crc32c": in_base64(b"other")},
+        "parts": {"x-amz-checksum-crc32c": f"{in_base64(b'other')}-2"},
+        "md5": {},  # at a service that refuses the question for other checksums
+    }
+
+    def is_asked(request: Request) -> bool:
+        return request.headers.get("x-amz-checksum-mode") == "ENABLED"
+
+    def claim(request: Request, answer: Answer) -> Answer:
+        name = request.path.rpartition("/")[2]
+        return Answer(400) if name == "md5" else replace(answer, headers={**answer.headers, **claims[name]})
+
+    def damage(request: Request, answer: Answer) -> Answer:
+        return replace(answer, body=bytes([answer.body[0] ^ 1]) + answer.body[1:])
+
+    def is_download(name: str) -> Matches:
+        return lambda request: request.method == "GET" and request.path.endswith(f"/{name}")
+
+    with odd_service(s3.endpoint) as odd:
+        fs.mount("/b", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint})
+        odd.change(is_asked, claim)
+        for name in claims:
+            block_bytes = (3 << 20) + 7 if name in ("crc", "google", "parts") else 8 << 20
+            fs.write_bytes(f"/b/{name}", content, write_type="THROUGH", block_size_bytes=block_bytes)
+        for name in ("crc", "google", "md5"):
+            odd.change(is_download(name), damage, times=1)
+        lost_count = counter(cluster.worker, "Worker.BlocksLost")
+        done = cluster.alluxio("fs", "load", "/b", "--verify", "--json")
+        assert (done.returncode, json.loads(done.stdout)["mendedBlockCount"]) == (0, 2), done.stderr
+        assert counter(cluster.worker, "Worker.BlocksLost") == lost_count + 3, "the worker itself compares the MD5"
+        odd.requests.clear()
+        assert [name for name in claims if fs.read_bytes(f"/b/{name}") != content] == []
+        assert not any(odd.seen(is_download(name)) for name in claims)
+        logged = cluster.master.log_text()
+        assert re.findall(r"(\S+) is cached as its under storage sends it", logged) == ["/b/mistaken"]
+        assert "3 large files of /b match" in logged
+        fs.unmount("/b")
+
+
+def test_a_large_object_that_arrives_damaged_is_replaced(cluster: Cluster, fs: FileSystem, s3: S3Server) -> None:
+    """Its ranges have no checksums, so the worker would serve the damage for as long as it is cached."""
+    content, bucket = CONTENT[: (4 << 20) + 1234], s3.new_bucket()
+    s3.put(bucket, "f", content)
+    with odd_service(s3.endpoint) as odd:
+        fs.mount("/large", f"s3://{bucket}/", properties=s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint})
+        fs.list_status("/large")
+        odd.change(
+            lambda request: request.method == "GET" and request.path.endswith("/f"),
+            lambda request, answer: replace(answer, body=bytes([answer.body[0] ^ 1]) + answer.body[1:]),
+            times=1,
+        )
+        assert fs.read_bytes("/large/f") != content, "its first reader does not wait for the comparison"
+        wait_until(lambda: fs.read_bytes("/large/f") == content, what="the right bytes")
+        fs.unmount("/large")
+
+
+def test_the_scrub_mends_blocks_that_no_reader_verifies(cluster: Cluster, fs: FileSystem) -> None:
+    """The checksums are those from before the worker was killed."""
+    fs.write_bytes("/unread", CONTENT, write_type="CACHE_THROUGH")
+    cluster.worker.kill()
+    flip(file := block_file(cluster, fs, "/unread"), len(CONTENT) - 1)
+    scrub = {"alluxio.worker.block.scrub.rate": "100MB", "alluxio.worker.block.scrub.interval": "500ms"}
+    cluster.worker.properties.update(scrub)
+    cluster.worker.start()
+    wait_until(lambda: counter(cluster.worker, "Worker.PiecesMended"), 30, "a mended piece")
+    assert file.read_bytes() == CONTENT

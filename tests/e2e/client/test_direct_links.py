@@ -1,0 +1,92 @@
+"""Direct links between real processes: on a secure worker with a serving process, and with version 0.2."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.errors import PermissionDenied
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
+from pyalluxio.wire.gen import process_pb2
+from pyalluxio.wire.links.direct_link import Connection, DirectLink
+from tests.e2e.cache.test_serving_processes import DIRECT_CALLS, LOG_LEVEL
+from tests.e2e.upgrade.test_rolling_upgrade import LAST
+from tests.support.e2e import cluster, secure
+from tests.support.e2e.cluster import HOST, PROCESSES
+from tests.support.e2e.older_program import source_of
+from tests.support.e2e.worker_processes import FIRST_SERVING, metric, port_of, steer, until_serving
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.e2e
+
+REQUEST = process_pb2.LogLevelRequest(logger="pyalluxio.wire.status", level="INFO").SerializeToString()
+# Prints why a worker refuses its user a call on a direct link.
+CLIENT = f"""
+import asyncio, sys
+from pyalluxio.errors import PermissionDenied
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
+from pyalluxio.wire.methods import method
+
+async def main():
+    channel = Channel(sys.argv[1], ChannelOptions(user="alice"))
+    await channel.connect()
+    while (connection := channel._link.connection_for(0)) is None:
+        await asyncio.sleep(0.01)
+    try:
+        await connection.call(method("{LOG_LEVEL.service}", "LogLevel"), {REQUEST!r}, (), 30)
+    except PermissionDenied as error:
+        print(error)
+    await channel.close(waits=True)
+
+asyncio.run(main())
+"""
+
+
+async def connection_of(channel: Channel) -> Connection:
+    await channel.connect()
+    link = channel._link
+    assert link is not None
+    await until(lambda: link.connection_for(0) is not None, what="a direct link")
+    assert link._connection is not None
+    return link._connection
+
+
+@pytest.mark.gate
+async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The direct port is the main process's, which has never seen the token; and this client ignores its revocation."""
+    monkeypatch.setattr(DirectLink, "end", lambda *arguments: None)
+    often = {"alluxio.security.credential.check.interval": "200ms"}
+    with secure.running(tmp_path, master=often, worker={PROCESSES: "2", **often}) as site:
+        worker, token = site.cluster.worker, site.token("alice")
+        until_serving(worker, 1)
+        steer(worker, FIRST_SERVING)
+        options = ChannelOptions(user="root", tls=Tls(str(site.authority.file)), token=lambda: token.secret)
+        channel = Channel(f"{HOST}:{port_of(worker)}", options)
+        connection = await connection_of(channel)
+        with pytest.raises(PermissionDenied, match="alice"):
+            await connection.call(LOG_LEVEL, REQUEST, (), 30)
+        assert metric(worker, DIRECT_CALLS) == 1
+        with site.file_system("root") as root:
+            root.auth.revoke_token(token.info.id)
+        await until(lambda: not connection.is_open, what="the end of the link")
+        await channel.close()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("older", ["client", "worker"])
+def test_links_work_with_the_last_release(tmp_path: Path, older: str) -> None:
+    """Calls would still succeed during an upgrade, but by gRPC, or as another user."""
+    source = source_of(LAST, tmp_path / "older")
+    with cluster.running(tmp_path / "cluster", workers=0) as site:
+        worker = site.add_worker(source=source if older == "worker" else None)
+        variables = cluster.environment({}) | ({"PYTHONPATH": str(source)} if older == "client" else {})
+        command = [sys.executable, "-P", "-c", CLIENT, f"{HOST}:{port_of(worker)}"]
+        done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=120, check=False)
+        assert "user=alice" in done.stdout, done.stderr
+        assert metric(worker, DIRECT_CALLS) == 1

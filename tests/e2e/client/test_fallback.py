@@ -1,0 +1,174 @@
+"""Readers that use the under storage directly while the masters or the workers are away."""
+
+from __future__ import annotations
+
+import os
+import random
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import fsspec
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import MountPoint
+from pyalluxio.client.read.direct_storage import Mount
+from pyalluxio.errors import NotFound, OutOfRange, Unavailable
+from pyalluxio.fuse.inodes import links
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e import mounted
+from tests.support.e2e.cluster import Cluster
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+BLOCK = 1 << 20
+DATA = random.Random(SEED).randbytes(3 * BLOCK + 5)
+ENABLED = {
+    "alluxio.user.ufs.fallback.enabled": "true",
+    "alluxio.user.ufs.fallback.timeout": "1sec",
+    "alluxio.user.short.circuit.enabled": "false",
+    "s3a.accessKeyId": KEY_ID,
+    "s3a.secretKey": SECRET,
+}
+
+
+class Place(NamedTuple):
+    """A bucket that is mounted at `path`; `properties` are those of a reader."""
+
+    cluster: Cluster
+    bucket: str
+    path: str
+    properties: dict[str, str]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    own = {"alluxio.user.block.size.bytes.default": str(BLOCK), "alluxio.master.worker.connect.wait.time": "1s"}
+    with clusters.running(tmp_path_factory.mktemp("cluster"), master=own) as running:
+        yield running
+
+
+@pytest.fixture
+def place(cluster: Cluster, s3: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Place]:
+    print(f"SEED={SEED}")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    bucket = s3.new_bucket()
+    for key in ("large", "replaced"):
+        s3.put(bucket, key, DATA)
+    s3.put(bucket, "folder/small", b"small")
+    s3.put(bucket, "link", links.content_of(b"folder/small"))
+    with cluster.file_system() as fs:
+        fs.create_directory("/mnt", allow_exists=True)
+        fs.mount(f"/mnt/{bucket}", f"s3://{bucket}", properties=s3.options)
+    yield Place(cluster, bucket, f"/mnt/{bucket}", cluster.client | ENABLED)
+    for process in reversed(cluster.processes):
+        if process.is_running:
+            os.kill(process.pid, signal.SIGCONT)
+        else:
+            process.start()
+
+
+def test_readers_continue_without_a_cluster_and_return_to_it(place: Place, s3: S3Server, tmp_path: Path) -> None:
+    """A training job would stop for as long as the cluster is down, although all its data is in the bucket."""
+    cluster, path = place.cluster, place.path
+    patient = place.properties | {"alluxio.user.rpc.retry.max.duration": "1h"}
+    with FileSystem(properties=patient) as fs, fs.open_file(f"{path}/large") as large:
+        replaced = fs.open_file(f"{path}/replaced")
+        assert large.read(BLOCK) == replaced.read(BLOCK) == DATA[:BLOCK]
+        for process in cluster.processes:
+            process.kill()
+        s3.put(place.bucket, "replaced", DATA[::-1])
+        assert large.read() == DATA[BLOCK:]
+        with pytest.raises(OutOfRange, match="replaced"):
+            replaced.read()
+        replaced.close()
+
+        assert fs.read_bytes(f"{path}/replaced") == DATA[::-1]
+        listed = [found.path.removeprefix(path) for found in fs.list_status(path, recursive=True)]
+        assert listed == ["/folder", "/folder/small", "/large", "/link", "/replaced"]
+        page, has_more, _ = fs.list_status_partial(path, batch_size=2, start_after="folder")
+        assert ([found.name for found in page], has_more) == (["large", "link"], True)
+        assert fs.get_status("/mnt").is_directory and not fs.exists(f"{path}/missing")
+        with pytest.raises(NotFound):
+            fs.get_status(f"{path}/missing")
+
+        # Programs that start now: one has the saved mount table, and one gets it by a property.
+        impatient = place.properties | {"alluxio.user.rpc.retry.max.duration": "200ms"}
+        started = fsspec.filesystem("alluxio", properties=impatient, skip_instance_cache=True)
+        assert started.cat(f"{path}/folder/*") == {f"{path}/folder/small": b"small"}
+        with pytest.raises(Unavailable):
+            started.pipe(f"{path}/new", b"x")
+        with FileSystem(properties=impatient) as writer, pytest.raises(Unavailable):
+            writer.persist(f"{path}/folder", wait_s=60)  # the bucket cannot tell which files it lacks
+        (saved,) = (tmp_path / "cache/pyalluxio").iterdir()
+        assert SECRET not in saved.read_text()
+        saved.unlink()
+        with pytest.raises(Unavailable):
+            FileSystem(properties=impatient)
+        named = {"alluxio.user.ufs.fallback.mounts": f"{path}=s3://{place.bucket}", **s3.options}
+        with FileSystem(properties=impatient | named) as fresh:
+            assert fresh.read_bytes(f"{path}/folder/small") == b"small"
+            with pytest.raises(Unavailable):  # its storage is unknown, so it may exist
+                fresh.exists("/elsewhere")
+
+        with fs.open_file(f"{path}/large") as direct:
+            assert direct.read(BLOCK) == DATA[:BLOCK]
+            cluster.master.start()
+            wait_until(lambda: not fs.get_status(f"{path}/large").is_direct)
+            assert direct.read(BLOCK) == DATA[BLOCK : 2 * BLOCK], "there is no worker yet"
+            cluster.worker.start()
+            assert direct.read() == DATA[2 * BLOCK :]
+        wait_until(
+            lambda: fs.read_bytes(f"{path}/large") and fs.get_status(f"{path}/large").in_alluxio_percentage == 100
+        )
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_a_mount_is_read_while_the_master_hangs(place: Place, tmp_path: Path) -> None:
+    """A master that hangs breaks no connection, and an open file must not become stale with its made-up id."""
+    with mounted.host(tmp_path / "host", place.properties) as host:
+        folder = host.mount("attr_timeout=0,entry_timeout=0,direct_io", place.path).here
+        with (folder / "large").open("rb", buffering=0) as large:
+            assert large.read(100) == DATA[:100]
+            os.kill(place.cluster.master.pid, signal.SIGSTOP)
+            assert sorted(each.name for each in folder.iterdir()) == ["folder", "large", "link", "replaced"]
+            assert (folder / "link").read_bytes() == b"small"
+            assert os.fstat(large.fileno()).st_size == len(DATA)
+            assert os.pread(large.fileno(), 100, 2 * BLOCK) == DATA[2 * BLOCK :][:100]
+            os.kill(place.cluster.master.pid, signal.SIGCONT)
+            (folder / "new").write_bytes(b"new")
+            assert (folder / "new").read_bytes() == b"new"
+            assert large.readall() == DATA[100:]
+
+
+@pytest.mark.full
+def test_a_worker_that_hangs_is_not_waited_for(place: Place) -> None:
+    with FileSystem(properties=place.properties | {"alluxio.user.streaming.data.read.timeout": "1h"}) as fs:
+        fs.read_bytes(f"{place.path}/link")  # the connection is open
+        os.kill(place.cluster.worker.pid, signal.SIGSTOP)
+        assert fs.read_bytes(f"{place.path}/large") == DATA
+        assert fs.read_bytes(f"{place.path}/folder/small") == b"small"
+
+
+@pytest.mark.full
+def test_a_reader_of_the_cluster_imports_no_library_of_a_storage(place: Place) -> None:
+    """They take a third of a second and 40 MB in every process of a data loader."""
+    program = (
+        f"import sys, pyalluxio; pyalluxio.FileSystem(properties={place.properties}).read_bytes('{place.path}/link');"
+        "print(sorted({'botocore', 'obstore'} & sys.modules.keys()))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60) == "[]\n"
+
+
+def test_secrets_that_an_older_master_shows_are_not_saved() -> None:
+    address = {"alluxio.underfs.s3.endpoint": "http://127.0.0.1:1"}
+    point = MountPoint("/m", "s3://b/", "s3", -1, -1, False, False, 1, address | {"fs.s3a.encryption.key": "secret"})
+    assert Mount.of(point).options == address

@@ -1,0 +1,95 @@
+"""What happens between the reservation of a small file's id and the commit that creates it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.client.write.attempt import Attempt
+from pyalluxio.errors import AlreadyExists, NotFound
+from tests.support.e2e import cluster
+from tests.support.e2e.cluster import Cluster
+from tests.support.scale import sample
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+Interrupt = Callable[[str, Callable[[], object]], None]
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    master = {"alluxio.master.worker.connect.wait.time": "1s"}
+    with cluster.running(tmp_path_factory.mktemp("small"), master=master) as running:
+        wait_until(lambda: "The feature level is now" in running.master.log_text(), 60, "the feature level")
+        yield running
+
+
+@pytest.fixture
+def fs(served: Cluster) -> Iterator[FileSystem]:
+    with served.file_system() as files:
+        yield files
+
+
+@pytest.fixture
+def before(monkeypatch: pytest.MonkeyPatch) -> Iterator[Interrupt]:
+    """Run a function once, before a step of the next write."""
+    deferred: list[bool] = []
+
+    def interrupt(step: str, function: Callable[[], object]) -> None:
+        usual = getattr(Attempt, step)
+
+        async def interrupted(attempt: Attempt, *arguments: Any, **named: Any) -> Any:
+            monkeypatch.setattr(Attempt, step, usual)
+            deferred.append(attempt.file.is_deferred)
+            await asyncio.to_thread(function)
+            return await usual(attempt, *arguments, **named)
+
+        monkeypatch.setattr(Attempt, step, interrupted)
+
+    yield interrupt
+    assert deferred == [True]
+
+
+@pytest.mark.parametrize(
+    ("step", "old"), sample([("block_id", None), ("complete", None), ("complete", b"old")], ("complete", b"old"))
+)
+def test_a_new_leader_does_not_fail_the_write(
+    served: Cluster, fs: FileSystem, before: Interrupt, step: str, old: bytes | None
+) -> None:
+    folder = f"/{step}-{old is None}"
+    fs.create_directory(folder)
+    if old is not None:
+        fs.write_bytes(f"{folder}/f", old)
+    before(step, lambda: (served.master.kill(), served.master.start()))
+    fs.write_bytes(f"{folder}/f", b"new", overwrite=old is not None)
+    fs.persist(f"{folder}/f", wait_s=60)
+    assert fs.read_bytes(f"{folder}/f") == b"new"
+    assert {path.name: path.read_bytes() for path in (served.ufs / folder[1:]).iterdir()} == {"f": b"new"}
+
+
+def test_another_writer_keeps_the_path_that_it_took(fs: FileSystem, before: Interrupt) -> None:
+    before("complete", lambda: fs.write_bytes("/taken", b"theirs"))
+    with pytest.raises(AlreadyExists, match="/taken"):
+        fs.write_bytes("/taken", b"ours")
+    assert fs.read_bytes("/taken") == b"theirs"
+
+
+def test_an_overwrite_replaces_a_file_that_has_appeared(fs: FileSystem, before: Interrupt) -> None:
+    before("complete", lambda: fs.write_bytes("/replaced", b"theirs"))
+    fs.write_bytes("/replaced", b"ours", overwrite=True)
+    assert fs.read_bytes("/replaced") == b"ours"
+
+
+@pytest.mark.parametrize("recursive", [False, True])
+def test_a_deleted_directory_fails_the_write(fs: FileSystem, before: Interrupt, recursive: bool) -> None:
+    """If it were a mount point and came back, the file would be persisted to another storage."""
+    fs.create_directory("/gone")
+    before("complete", lambda: fs.delete("/gone"))
+    with pytest.raises(NotFound, match="gone"):
+        fs.write_bytes("/gone/f", b"ours", recursive=recursive)
+    assert not fs.exists("/gone")

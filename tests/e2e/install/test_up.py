@@ -1,0 +1,373 @@
+"""`alluxio up` and `down` before real storages. `tests/unit/cli/test_up.py` has the refusals, which start nothing."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import os
+import shlex
+import signal
+import socket
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from urllib.error import HTTPError
+from urllib.parse import unquote
+from urllib.request import Request as Asked
+from urllib.request import urlopen
+
+import pytest
+from botocore.session import Session
+
+from pyalluxio.processes.local import proc
+from tests.contract.test_gcs import google  # noqa: F401 - a fixture
+from tests.peer.hdfs import HdfsServer
+from tests.support.e2e import mounted
+from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
+from tests.support.storage import azure_server
+from tests.support.storage.azure_server import AzureServer
+from tests.support.storage.gcs_account import write_account
+from tests.support.storage.odd_service import OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.e2e
+
+TABLE = b"country,total\n" + b"NO,10\nSE,20\n" * 30_000
+NO_KEYS = {"AWS_ACCESS_KEY_ID": None, "AWS_SECRET_ACCESS_KEY": None}
+
+
+@pytest.fixture
+def service(s3: S3Server) -> Iterator[OddService]:
+    with odd_service(s3.endpoint) as found:
+        yield found
+
+
+@pytest.fixture
+def user(service: OddService, tmp_path: Path) -> Iterator[User]:
+    with user_in(tmp_path / "home", service.endpoint) as found:
+        yield found
+
+
+@pytest.fixture
+def bucket(s3: S3Server) -> str:
+    name = s3.new_bucket()
+    s3.put(name, "shop/2026/may orders.csv", TABLE)
+    return name
+
+
+def get(user: User, key: str) -> bytes:
+    with urlopen(f"{user.endpoint}/{key.replace(' ', '%20')}", timeout=TIMEOUT_S) as answer:
+        return bytes(answer.read())
+
+
+def put(user: User, key: str, data: bytes = b"new") -> int:
+    """Return the status of a write to the endpoint."""
+    request = Asked(f"{user.endpoint}/{key}", data, {"Content-Type": "text/plain"}, method="PUT")
+    try:
+        with urlopen(request, timeout=TIMEOUT_S) as answer:
+            return int(answer.status)
+    except HTTPError as error:
+        with error:
+            return error.code
+
+
+def endpoint_client(user: User, key_id: str) -> Any:
+    keys = {"aws_access_key_id": key_id, "aws_secret_access_key": "any", "aws_session_token": "of the real bucket"}
+    return Session().create_client("s3", "us-east-1", endpoint_url=user.endpoint, **keys)
+
+
+def is_closed_to_others(port: int) -> bool:
+    with socket.socket() as stranger:
+        os.fchown(stranger.fileno(), 65534, 65534)  # as if that user had opened it
+        stranger.settimeout(20)  # less than a silent connection is kept
+        stranger.connect(("127.0.0.1", port))
+        return stranger.recv(1) == b""
+
+
+def is_download(request: Request) -> bool:
+    return request.method == "GET" and request.path.endswith(".csv")
+
+
+def is_write(request: Request) -> bool:
+    return request.method not in ("GET", "HEAD")
+
+
+def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """The first thing that a newcomer tries: the lines work as printed, and the next day the cache is still warm."""
+    printed = user.up(f"s3://{bucket}/shop/2026/")
+    pasted = user.paste(printed)
+    assert "[60000 rows x 2 columns]" in pasted["pandas"]
+    assert pasted["boto3"] == "['shop/2026/may orders.csv']\n"
+    assert f"/{bucket}/shop/2026/may orders.csv" in pasted["shell"]
+    frame = f"polars.scan_csv('s3://{bucket}/shop/2026/*.csv', storage_options=pyalluxio.storage_options('polars'))"
+    assert user.python(f"import polars, pyalluxio; print({frame}.collect().shape)") == "(60000, 2)\n"
+    assert not service.seen(is_write)
+
+    assert put(user, f"{bucket}/shop/2026/new") == 200
+    assert "shop/2026/new" in s3.keys(bucket)
+    for outside in (f"{bucket}/shop/2025/new", f"{bucket}/new", "other-bucket"):
+        assert put(user, outside, b"") == 403, "it would stay on this host"
+
+    for pid in user.pids().values():
+        assert SECRET.encode() not in Path(f"/proc/{pid}/cmdline").read_bytes()
+    assert user.folder.stat().st_mode & 0o077 == 0
+    assert not [file for file in user.home.rglob("*") if file.is_file() and SECRET.encode() in file.read_bytes()]
+    cluster = user.cache().existing
+    for port in (user.port, *(port for member in cluster.members for port in member.ports.values())):
+        assert proc.is_free("127.0.0.2", port), "it listens on more than loopback's first address"
+    for member in cluster.members:
+        with pytest.raises(HTTPError, match="403") as refusal:  # a site whose name leads to this host
+            urlopen(Asked(f"http://{member.address('web')}/", headers={"Host": "site.example"}), timeout=TIMEOUT_S)
+        refusal.value.close()
+        urlopen(f"http://{member.address('web')}/", timeout=TIMEOUT_S).close()
+    if os.geteuid() == 0:
+        for port in (user.port, *(member.ports[kind] for member in cluster.members for kind in ("rpc", "web"))):
+            assert is_closed_to_others(port), "another user could mount this user's home folder"
+
+    s3_client, key = endpoint_client(user, "any"), {"Bucket": bucket, "Key": "shop/2026/large"}
+    for is_completed in (True, False):  # `down` would wait for the parts of either
+        upload = key | {"UploadId": s3_client.create_multipart_upload(**key)["UploadId"]}
+        part = {"PartNumber": 1, "ETag": s3_client.upload_part(**upload, PartNumber=1, Body=b"part")["ETag"]}
+        if is_completed:
+            s3_client.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    assert f"rm -r {user.folder}" in user.alluxio("down")
+    assert not user.pids()
+    assert user.alluxio("up") == printed
+    service.requests.clear()
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    assert not service.seen(is_download)
+
+
+@pytest.mark.full
+def test_again_and_with_more(user: User, s3: S3Server, bucket: str, tmp_path: Path) -> None:
+    """Users repeat the command, widen it, and add storages; none of that may disturb a job or hide a storage."""
+    first = user.up(f"s3://{bucket}/shop/2026")
+    pids = user.pids()
+    assert user.up(f"s3://{bucket}/shop/2026") == first
+    assert user.alluxio("up", **NO_KEYS) == first
+    assert f"takes the place of s3://{bucket}/shop/2026" in user.up(f"s3://{bucket}")
+    assert "takes the place" not in user.up(f"s3://{bucket}/shop")
+    assert put(user, f"{bucket}/top") == 200
+
+    large = os.urandom(11 << 20)
+    client = endpoint_client(user, "AKIAONE")
+    upload = {"Bucket": bucket, "Key": "made/large"}
+    upload["UploadId"] = client.create_multipart_upload(**upload)["UploadId"]
+    parts = [
+        {"PartNumber": number, "ETag": client.upload_part(**upload, PartNumber=number, Body=part)["ETag"]}
+        for number, part in enumerate((large[: 6 << 20], large[6 << 20 :]), 1)
+    ]
+    client.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    assert s3.client.get_object(Bucket=bucket, Key="made/large")["Body"].read() == large
+    endpoint_client(user, "AKIAOTHER").delete_object(Bucket=bucket, Key="made/large")
+    assert "made/large" not in s3.keys(bucket)
+
+    for side in ("a", "b"):
+        (tmp_path / side / "My Data").mkdir(parents=True)
+        (tmp_path / side / "My Data/x.bin").write_text(side)
+    printed = user.up(tmp_path / "a/My Data")
+    assert f"also      s3://{bucket} as s3://{bucket}" in printed
+    assert user.paste(printed)["Python"] == "b'a'\n"
+    client.put_object(Bucket="My-Data", Key="sub/y", Body=io.BytesIO(b"y"))
+    assert (tmp_path / "a/My Data/sub/y").read_text() == "y"
+    (tmp_path / "a/My Data/z").write_text("z")
+    wait_until(lambda: "z" in [one["Key"] for one in client.list_objects_v2(Bucket="My-Data")["Contents"]], TIMEOUT_S)
+    assert "choose another name with --name" in user.up(tmp_path / "b/My Data", code=1)
+    user.up(tmp_path / "b/My Data", "--name", "second", "--readonly")
+    assert (get(user, "second/x.bin"), put(user, "second/y")) == (b"b", 403)
+    assert user.paste(user.up(f"s3://{s3.new_bucket()}"))["boto3"] == "[]\n"
+    user.alluxio("fs", "unmount", "/second")
+    assert "second" not in user.up()
+    assert user.pids() == pids
+
+    assert "alluxio.proxy.processes is 0" in user.up("-Dalluxio.proxy.processes=0", code=1)
+    words = f"s3://{bucket}", "--cache-size", "100MB", "-Dalluxio.proxy.procesess=2"
+    printed = user.up(*words, ALLUXIO_MASTER_RPC_ADDRESSES="127.0.0.1:1")
+    assert "up to 100 MB" in printed and "Did you mean alluxio.proxy.processes?" in printed
+    assert "procesess" not in user.up(), "a mistyped property is not remembered"
+    assert "Restarting" not in user.up(*words)
+    assert f"alluxio fs ls alluxio://{user.cache().existing.masters[0].address('rpc')}/{bucket}" in printed
+    assert user.alluxio("fs", "getCapacityBytes").split()[-1] == str(100 << 20)
+
+
+@pytest.mark.full
+def test_interruptions_and_crashes(user: User, service: OddService, bucket: str) -> None:
+    """Ctrl-C, two commands at once and a power cut must each leave a state from which `up` simply works."""
+    with user.start([*PROGRAM, *user.up_words, f"s3://{bucket}"]) as interrupted:
+        wait_until((user.folder / "run/proxy.pid").exists, TIMEOUT_S)
+        interrupted.send_signal(signal.SIGINT)
+        assert interrupted.wait(TIMEOUT_S) == 130
+    assert not user.pids()
+
+    master_port = user.cache().existing.masters[0].ports["rpc"]
+    with socket.create_server(("127.0.0.1", master_port)), contextlib.ExitStack() as both:
+        ups = [both.enter_context(user.start([*PROGRAM, "up", f"s3://{bucket}"])) for _ in range(2)]
+        (one, its_errors), (other, errors) = (each.communicate(timeout=TIMEOUT_S) for each in ups)
+    assert [each.returncode for each in ups] == [0, 0], its_errors + errors
+    assert one == other
+    assert (its_errors + errors).count(f"port {master_port} (rpc) is in use") == 1
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+
+    for process in user.cache().running():
+        identity = process.running()
+        assert identity is not None and identity.signal(signal.SIGKILL) and identity.wait(TIMEOUT_S)
+    assert "run `alluxio up`" in user.alluxio("fs", "ls", "/", code=1)
+    for _ in range(2):
+        assert "may have files that are not stored yet" in user.alluxio("down")
+    assert user.alluxio("up", f"s3://{bucket}") == one
+    service.requests.clear()
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    assert not service.seen(is_download)
+    assert "Stopped the cache" in user.alluxio("down")
+    assert "The cache does not run" in user.alluxio("down")
+
+
+@pytest.mark.full
+def test_down_waits_for_files(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """A user who is told how to remove the cache does so, and with it the only copy of a file."""
+    may_write = [False]
+    service.answer(lambda request: is_write(request) and not may_write[0], s3_error(403, "AccessDenied"))
+    user.up(f"s3://{bucket}")
+    write = f"import pyalluxio; pyalluxio.FileSystem().write_bytes('/{bucket}/late', b'x'"
+    assert "denies access" in user.run([sys.executable, "-c", write + ")"], code=1), "the default writes through"
+    user.python(write + ", write_type='ASYNC_THROUGH')")
+    assert "1 file(s) are not stored yet, so the cache keeps running" in user.alluxio("down", "--wait", "1", code=1)
+    assert len(user.pids()) == 3
+    assert "rm -r" not in user.alluxio("down", "--wait", "0", "--force")
+    may_write[0] = True
+    user.alluxio("up")
+    assert "rm -r" in user.alluxio("down")
+    assert "late" in s3.keys(bucket)
+
+
+@pytest.mark.full
+def test_credentials(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """Servers that kept their first keys would fail within the hour."""
+    accepted = ["FIRST"]
+
+    def is_refused(request: Request) -> bool:
+        return f"Credential={accepted[0]}/" not in request.headers.get("authorization", "")
+
+    def replace_keys(key_id: str) -> None:
+        accepted[0] = key_id
+        # A time in the past would be refused, and a distant one would not be renewed during the test.
+        soon = "$(date -u -d '+5 min' +%Y-%m-%dT%H:%M:%SZ)"
+        keys = json.dumps({"Version": 1, "AccessKeyId": key_id, "SecretAccessKey": SECRET, "Expiration": "%s"})
+        (user.home / "keys.sh").write_text(f'printf {shlex.quote(keys)} "{soon}"')
+
+    service.answer(is_refused, s3_error(400, "ExpiredToken"))
+    replace_keys("FIRST")
+    process = f"credential_process = sh {user.home}/keys.sh"
+    (user.home / "config").write_text(f"[profile job]\n{process}\nendpoint_url = {service.endpoint}\nregion = north\n")
+    user.up(f"s3://{bucket}", **NO_KEYS, AWS_ENDPOINT_URL=None, AWS_PROFILE="job", AWS_CONFIG_FILE="config")
+    assert get(user, f"{bucket}/shop/2026/may orders.csv") == TABLE
+    assert "/north/s3/" in service.requests[-1].headers["authorization"]
+    replace_keys("SECOND")
+    assert b"may orders" in get(user, f"{bucket}?prefix=shop/2026/"), "a listing is signed with renewed keys"
+
+    accepted[0], proxy = KEY_ID, user.pids()["proxy"]
+    assert "Restarting the cache with the credentials of this shell" in user.up()
+    assert put(user, f"{bucket}/new") == 200
+    assert user.pids()["proxy"] == proxy
+
+
+@pytest.mark.full
+def test_public_bucket(user: User, s3: S3Server, service: OddService) -> None:
+    """A newcomer without an account tries a public data set."""
+    bucket = s3.new_bucket()
+    s3.client.put_bucket_acl(Bucket=bucket, ACL="public-read")
+    s3.client.put_object(Bucket=bucket, Key="orders.csv", Body=TABLE, ACL="public-read")
+    assert "read-only" in user.up(f"s3://{bucket}", **NO_KEYS)
+    assert (get(user, f"{bucket}/orders.csv"), put(user, f"{bucket}/new")) == (TABLE, 403)
+    assert not service.seen(lambda request: "authorization" in request.headers)
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
+    """A folder that is left mounted hangs every program that looks at it."""
+    up = shlex.join(["alluxio", *user.up_words])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        printed = host.run(f"{up} s3://{bucket}/shop --mount 'new/my data'")
+        assert "2026" in host.run(printed.partition("\nshell")[2].partition("\n")[0])
+        assert host.run(f"{up} s3://{bucket}/shop --mount 'new/my data'") == printed
+        host.run("echo x > 'new/my data/written'")
+        assert "shop/written" in s3.keys(bucket)
+        assert "The cache keeps running" in host.run("cd 'new/my data'; alluxio down", code=1)
+        host.run("mkdir own; alluxio fuse mount / own; ls own/*/shop/written; alluxio fuse unmount own")
+        host.run("alluxio down")
+        assert not host.folders()
+        host.run("alluxio up")
+        host.at(user.home / "new/my data").crash()
+        assert host.run("alluxio up > /dev/null; cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
+
+
+def check_reads_and_writes(user: User, printed: str, name: str) -> None:
+    assert f"{user.endpoint}/{name}/orders.csv" in printed
+    assert get(user, f"{name}/orders.csv") == TABLE
+    assert put(user, f"{name}/new") == 200
+
+
+@pytest.mark.full
+def test_google_cloud(user: User, s3: S3Server, service: OddService, google: OddService) -> None:  # noqa: F811
+    """The servers have another working directory than the shell that names the account's file."""
+    bucket = s3.new_bucket()
+    s3.put(bucket, "orders.csv", TABLE)
+    account = write_account(user.home, google.endpoint).name
+    user.variables |= {"GOOGLE_APPLICATION_CREDENTIALS": account, "STORAGE_EMULATOR_HOST": google.endpoint}
+    assert "There is no bucket missing in Google Cloud Storage" in user.up("gs://missing", code=1)
+    check_reads_and_writes(user, user.up(f"gs://{bucket}"), bucket)
+    assert "new" in s3.keys(bucket)
+
+    s3.client.put_bucket_acl(Bucket=(public := s3.new_bucket()), ACL="public-read")
+    s3.client.put_object(Bucket=public, Key="orders.csv", Body=TABLE, ACL="public-read")
+    service.serve(bool, lambda request: service.forwarded(replace(request, target=unquote(request.target))))
+    user.up(f"gs://{public}", "--anonymous", "--option", f"fs.gs.storage.root.url={service.endpoint}")
+    assert get(user, f"{public}/orders.csv") == TABLE
+    assert b"orders.csv" in get(user, public)
+    assert not service.seen(lambda request: "authorization" in request.headers or "X-Goog-Signature" in request.query)
+
+
+@pytest.mark.full
+@pytest.mark.azure
+def test_azure(user: User, azure: AzureServer) -> None:
+    """Azure's portal hands out connection strings."""
+    container = azure.new_container()
+    azure.put(container, "orders.csv", TABLE)
+    name, account = "AZURE_STORAGE_CONNECTION_STRING", azure_server.ACCOUNT
+    place = f"AccountName={account};BlobEndpoint=http://{azure.endpoint.split('/')[2]}/{account}"
+    user.variables[name] = f"{place};AccountKey={azure_server.KEY}"
+    assert "AZURE_STORAGE_ACCOUNT_KEY" in user.up(f"az://{container}", code=1, **{name: f"{place};AccountKey=d3Jvbmc="})
+    assert "There is no bucket missing" in user.up("az://missing", code=1)
+    check_reads_and_writes(user, user.up(f"az://{container}"), container)
+    assert "new" in azure.keys(container)
+    assert not [
+        file for file in user.home.rglob("*") if file.is_file() and azure_server.KEY.encode() in file.read_bytes()
+    ]
+
+    azure.ask("PUT", "public", headers={"x-ms-blob-public-access": "container"}, restype="container")
+    azure.put("public", "orders.csv", TABLE)
+    user.up("az://public", "--anonymous", **{name: f"{place};AccountKey=d3Jvbmc="})
+    assert get(user, "public/orders.csv") == TABLE
+    assert b"orders.csv" in get(user, "public")
+
+
+@pytest.mark.full
+@pytest.mark.hdfs
+def test_hdfs(user: User, hdfs: HdfsServer) -> None:
+    """The name of a pair of NameNodes is only known from Hadoop's own files."""
+    name = hdfs.new_folder().rpartition("/")[2]
+    with hdfs.client.create(f"/{name}/orders.csv") as file:
+        file.write(TABLE)
+    pair = {"dfs.ha.namenodes.lake": "one", "dfs.namenode.rpc-address.lake.one": hdfs.address.removeprefix("hdfs://")}
+    rows = "".join(f"<property><name>{key}</name><value>{value}</value></property>" for key, value in pair.items())
+    (user.home / "hdfs-site.xml").write_text(f"<configuration>{rows}</configuration>")
+    user.variables["HADOOP_CONF_DIR"] = "."
+    assert "hdfs://lake/missing does not exist" in user.up("hdfs://lake/missing", code=1)
+    check_reads_and_writes(user, user.up(f"hdfs://lake/{name}"), name)
+    assert hdfs.client.get_file_info(f"/{name}/new").length == 3

@@ -1,0 +1,116 @@
+"""A mount of a secure cluster that several local users share. Their names are their numbers, which have no accounts."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from pyalluxio import FileSystem
+from pyalluxio.client.masters.connection import IMPERSONATED
+from pyalluxio.errors import PermissionDenied, Unauthenticated
+from tests.support.e2e import mounted, secure
+from tests.support.e2e.mounted import Host, finish, needs, needs_fuse
+from tests.support.e2e.secure import SecureCluster
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse, needs("setpriv")]
+
+ANN, BOB, EVE = "54321", "54322", "54323"
+RULE = "alluxio.master.security.impersonation.mounter.users"
+
+
+class Shared(NamedTuple):
+    site: SecureCluster
+    root: FileSystem
+    host: Host
+    folder: Path
+
+    def script(self, user: str, script: str) -> str:
+        return f"cd {self.folder}; setpriv --reuid {user} --regid {user} --clear-groups bash -ec '{script}'"
+
+    def run(self, user: str, script: str, code: int = 0) -> str:
+        return self.host.run(self.script(user, script), code=code)
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shared]:
+    """The kernel allows everything (`umask=000`), so each refusal is that of the cluster or of the mount."""
+    folder, rule = tmp_path_factory.mktemp("shared"), {RULE: f"{ANN},{BOB}"}
+    with secure.running(folder, master=rule, worker=rule) as site, site.file_system("root") as root:
+        root.create_directory("/all", mode=0o777)
+        with mounted.host(folder / "host", site.certified("mounter")) as host:
+            yield Shared(site, root, host, host.mount("impersonate,umask=000,write_type=MUST_CACHE", "/all").folder)
+
+
+def test_allow_other_alone_is_refused(shared: Shared) -> None:
+    """Every local user would have the rights of the mount's certificate."""
+    output = shared.host.run(f"alluxio fuse mount -o allow_other /all {shared.host.new_folder()}", code=1)
+    assert "would act as mounter" in output and "-o impersonate" in output
+
+
+@pytest.mark.full
+def test_all_squash_shares_the_rights_of_the_mount(shared: Shared) -> None:
+    with shared.site.file_system("mounter") as fs:
+        fs.write_bytes("/all/of-mounter", b"lent", mode=0o600)
+    other = shared._replace(folder=shared.host.mount("all_squash,umask=000", "/all").folder)
+    assert other.run(EVE, "cat of-mounter") == "lent"
+
+
+def test_what_one_user_has_cached_stays_private(shared: Shared) -> None:
+    """The kernel has the names, attributes and pages that Ann has just used."""
+    shared.run(
+        ANN, "mkdir -m 700 anns; echo secret > anns/f; (umask 077; echo secret > own); cat anns/f own; ls -l anns"
+    )
+    assert {shared.root.get_status(f"/all/{name}").owner for name in ("anns", "anns/f", "own")} == {ANN}
+    for script in ("cat own", "cat anns/f", "stat anns/f", "echo x | tee own", "truncate -s 0 own", "rm anns/f"):
+        assert "Permission denied" in shared.run(BOB, script, code=1), script
+    assert "Permission denied" in shared.run(BOB, "ls anns", code=2)
+    assert "not permitted" in shared.run(BOB, "chmod 666 own", code=1)
+    shared.root.set_attribute("/all/own", mode=0o644)
+    assert shared.run(BOB, "cat own") == "secret\n"
+
+
+def test_a_user_without_a_rule_gets_nothing(shared: Shared) -> None:
+    assert "Permission denied" in shared.run(EVE, "ls .", code=2)
+    assert RULE in shared.host.log_text()
+
+
+def test_an_unfinished_file_is_not_shown_to_others_nor_lost_through_them(shared: Shared) -> None:
+    """Only the mount has its content. A rename stores the files below it first, which Bob could not do."""
+    writer = shared.host.start(
+        shared.script(ANN, "mkdir d; umask 077; exec 3> d/f; echo first >&3; echo open; read; echo second >&3")
+    )
+    assert writer.stdout is not None and writer.stdin is not None and writer.stdout.readline() == "open\n"
+    for script in ("cat d/f", "echo x | tee -a d/f", "touch -c d/f"):
+        assert "busy" in shared.run(BOB, script, code=1), script
+    shared.run(BOB, "mv d moved")
+    writer.stdin.write("\n")
+    finish(writer)
+    status = shared.root.get_status("/all/moved/f")
+    assert (status.owner, status.mode, shared.root.read_bytes(status.path)) == (ANN, 0o600, b"first\nsecond\n")
+
+
+def test_open_files_stay_with_their_users_after_a_crash(shared: Shared) -> None:
+    """The mount's own user could neither read nor replace this file."""
+    script = "umask 077; echo first > kept; exec 3< kept 4>> kept; echo open; read; echo second >&4; exec 4>&-; cat <&3"
+    program = shared.host.start(shared.script(ANN, script))
+    assert program.stdout is not None and program.stdin is not None and program.stdout.readline() == "open\n"
+    process = shared.host.at(shared.folder).process
+    assert process.signal(signal.SIGKILL) and process.wait(30)
+    program.stdin.write("\n")
+    assert (finish(program), shared.root.get_status("/all/kept").owner) == ("first\nsecond\n", ANN)
+    assert "Permission denied" in shared.run(BOB, "cat kept", code=1)
+
+
+def test_a_client_acts_for_another_user_only_by_a_rule(shared: Shared) -> None:
+    properties = shared.site.certified("mounter")
+    with FileSystem(properties=properties | {IMPERSONATED: ANN}) as fs:
+        fs.write_bytes("/all/for-ann", b"data", mode=0o600)
+        assert (fs.get_status("/all/for-ann").owner, fs.read_bytes("/all/for-ann")) == (ANN, b"data")
+    with FileSystem(properties=properties) as fs, pytest.raises(PermissionDenied):
+        fs.read_bytes("/all/for-ann")
+    with pytest.raises(Unauthenticated, match=RULE), FileSystem(properties=properties | {IMPERSONATED: "root"}) as fs:
+        fs.get_status("/")

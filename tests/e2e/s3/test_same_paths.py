@@ -1,0 +1,322 @@
+"""A bucket behind the cluster keeps its name, and its objects their attributes: at the endpoint and in fsspec."""
+
+from __future__ import annotations
+
+import pickle
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import fsspec
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.client.file_info import MountPoint
+from pyalluxio.errors import InvalidArgument
+from pyalluxio.fsspec import cache_s3
+from pyalluxio.fsspec.bucket_mounts import BucketMounts
+from pyalluxio.fuse.inodes import links
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e import mounted, proxy
+from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.older_program import source_of
+from tests.support.e2e.proxy import Proxy
+from tests.support.storage.odd_service import OddService, odd_service
+from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+MANUAL = Path(__file__).parents[3] / "docs/operate/s3.md"
+DESCRIBED = {"ContentType": "text/csv", "CacheControl": "no-cache", "Metadata": {"made-by": "ann"}}
+TAGGED = {**DESCRIBED, "Tagging": "team=a%20b"}
+EXPECTED = {**DESCRIBED, "Tags": {"team": "a b"}}
+PART = bytes(5 << 20)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with clusters.running(tmp_path_factory.mktemp("cluster")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def fs(cluster: Cluster) -> Iterator[FileSystem]:
+    with cluster.file_system() as client:
+        yield client
+
+
+@pytest.fixture(scope="module")
+def endpoint(cluster: Cluster) -> Iterator[Proxy]:
+    with proxy.running(cluster.folder / "proxy", cluster.client) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def line(s3: S3Server) -> Iterator[OddService]:
+    """What the cluster reaches the service by."""
+    with odd_service(s3.endpoint) as service:
+        yield service
+
+
+@pytest.fixture
+def bucket(fs: FileSystem, s3: S3Server, line: OddService) -> str:
+    name = s3.new_bucket()
+    fs.mount(f"/{name}", f"s3://{name}", properties=s3.options | {"alluxio.underfs.s3.endpoint": line.endpoint})
+    return name
+
+
+def attributes_of(client: Any, bucket: str, key: str) -> dict[str, Any]:
+    head, tags = client.head_object(Bucket=bucket, Key=key), client.get_object_tagging(Bucket=bucket, Key=key)["TagSet"]
+    return {name: head.get(name) for name in DESCRIBED} | {"Tags": {tag["Key"]: tag["Value"] for tag in tags}}
+
+
+def tag(client: Any, bucket: str, key: str, **tags: str) -> None:
+    tag_set = [{"Key": name, "Value": value} for name, value in tags.items()]
+    client.put_object_tagging(Bucket=bucket, Key=key, Tagging={"TagSet": tag_set})
+
+
+def upload(client: Any, bucket: str, key: str, **options: Any) -> None:
+    at = {"Bucket": bucket, "Key": key}
+    at["UploadId"] = client.create_multipart_upload(**at, **options)["UploadId"]
+    parts = [
+        {"PartNumber": number, "ETag": client.upload_part(**at, PartNumber=number, Body=body)["ETag"]}
+        for number, body in enumerate((PART, b"end"), start=1)
+    ]
+    client.complete_multipart_upload(**at, MultipartUpload={"Parts": parts})
+
+
+@pytest.mark.full
+def test_the_documented_command_serves_a_bucket_by_its_name(cluster: Cluster, endpoint: Proxy, s3: S3Server) -> None:
+    """A team changes only its endpoint; and when it removes the cluster, the bucket has exactly what it wrote."""
+    name = "logs.example.org"
+    s3.client.create_bucket(Bucket=name)
+    s3.put(name, "old/file", b"old")
+    typed = re.search(r"^bin/alluxio (fs mount .*s3://my-bucket.*)$", MANUAL.read_text(), re.MULTILINE)
+    assert typed is not None
+    options = [word for pair in s3.options.items() for word in ("--option", "=".join(pair))]
+    done = cluster.alluxio(*shlex.split(typed[1].replace("my-bucket", name), comments=True), *options)
+    assert done.returncode == 0, done.stderr
+    one, other = (endpoint.s3(user) for user in [user for user in proxy.KEYS if user != "root"][:2])
+    one.create_bucket(Bucket=name)
+    assert proxy.content(one, name, "old/file") == b"old"
+    one.put_object(Bucket=name, Key="new/one", Body=b"1")
+    other.put_object(Bucket=name, Key="new/other", Body=b"2")
+    other.delete_object(Bucket=name, Key="old/file")
+    assert cluster.alluxio("fs", "unmount", f"/{name}").returncode == 0
+    assert s3.keys(name) == ["new/one", "new/other"]
+    assert "part of a bucket" in cluster.alluxio("fs", "mount", f"s3://{name}/new").stderr
+
+
+def test_attributes_go_into_the_bucket(fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str) -> None:
+    """Readers of the bucket, and the cluster after a new mount, would see objects without them."""
+    client = endpoint.s3()
+    client.put_object(Bucket=bucket, Key="small", Body=b"x", **TAGGED)
+    client.put_object(Bucket=bucket, Key="large", Body=PART, **TAGGED)
+    for key in ("parts", "parts again", "parts again"):  # the worker begins to store only new keys
+        upload(client, bucket, key, **TAGGED)
+    client.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/small")
+    client.put_object(Bucket=bucket, Key="replaced", Body=b"x", ContentType="a/b", Tagging="team=a%20b")
+    client.copy_object(
+        Bucket=bucket, Key="replaced", CopySource=f"{bucket}/replaced", MetadataDirective="REPLACE", **DESCRIBED
+    )
+    fs.rename(f"/{bucket}/large", f"/{bucket}/renamed")
+    for key in ("small", "renamed", "parts", "parts again", "copy", "replaced"):
+        assert attributes_of(s3.client, bucket, key) == EXPECTED, key
+    tag(client, bucket, "small", other="tag")
+    client.delete_object_tagging(Bucket=bucket, Key="copy")
+    assert [attributes_of(s3.client, bucket, key)["Tags"] for key in ("small", "copy")] == [{"other": "tag"}, {}]
+
+
+def test_attributes_are_persisted_later(fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str) -> None:
+    """A worker may have begun to store a file with its earlier tags."""
+    client = endpoint.s3()
+    client.put_object(Bucket=bucket, Key="model", Body=b"x", **TAGGED)
+    xattr = {name: value for name, value in fs.get_status(f"/{bucket}/model").xattr.items() if name != "s3_etag"}
+    for key, wait_ms in (("later", 0), ("tagged", 500)):
+        fs.write_bytes(f"/{bucket}/{key}", b"x", write_type="ASYNC_THROUGH", xattr=xattr, persistence_wait_ms=wait_ms)
+    tag(client, bucket, "tagged", other="tag")
+    wait_until(lambda: {"later", "tagged"} <= set(s3.keys(bucket)))
+    assert attributes_of(s3.client, bucket, "later") == EXPECTED
+    wait_until(lambda: attributes_of(s3.client, bucket, "tagged") == {**DESCRIBED, "Tags": {"other": "tag"}})
+    wait_until(lambda: fs.get_status(f"/{bucket}/tagged").xattr["s3_as_of"] != b"tags changed")
+
+
+@pytest.mark.full
+def test_the_master_keeps_attributes_that_an_older_worker_drops(s3: S3Server, tmp_path: Path) -> None:
+    """The first request for the tags would replace all that was acknowledged by the bucket's bare object."""
+    with clusters.running(tmp_path, workers=0, master={"alluxio.master.worker.connect.wait.time": "1s"}) as cluster:
+        cluster.add_worker(source=source_of("f4286669", tmp_path / "old"))
+        with cluster.file_system() as fs, proxy.running(tmp_path / "proxy", cluster.client) as endpoint:
+            bucket, client = s3.new_bucket(), endpoint.s3()
+            fs.mount(f"/{bucket}", f"s3://{bucket}", properties=s3.options)
+            client.put_object(Bucket=bucket, Key="small", Body=b"x", **TAGGED)
+            upload(client, bucket, "parts", **TAGGED)
+            fs.copy(f"/{bucket}/small", f"/{bucket}/later")
+            wait_until(lambda: fs.get_status(f"/{bucket}/later").is_persisted)
+            fs.list_status(f"/{bucket}", sync_interval_ms=0)
+            for key in ("small", "parts", "later") * 2:
+                assert attributes_of(client, bucket, key) == EXPECTED, key
+
+
+def test_the_master_keeps_metadata_that_an_older_endpoint_changes(
+    fs: FileSystem, endpoint: Proxy, s3: S3Server, bucket: str
+) -> None:
+    """It copies an object onto itself by setting all three attributes, also tags that it has never seen."""
+    client = endpoint.s3()
+    s3.client.put_object(Bucket=bucket, Key="a", Body=b"x", **TAGGED)
+    fs.set_attribute(f"/{bucket}/a", xattr={"s3_content_type": b"a/b", "s3_headers": b"", "s3_tags": b""})
+    assert [attributes_of(client, bucket, "a")["ContentType"] for _ in range(2)] == ["a/b", "a/b"]
+    assert attributes_of(s3.client, bucket, "a") == EXPECTED
+
+
+def test_objects_of_other_programs_show_their_attributes(
+    cluster: Cluster, fs: FileSystem, endpoint: Proxy, s3: S3Server, line: OddService, bucket: str
+) -> None:
+    """A listing has none of them. They must cost one request for a version, and follow a change of metadata alone."""
+    client = endpoint.s3()
+    for key in "abcd":
+        s3.client.put_object(Bucket=bucket, Key=key, Body=b"x", **TAGGED)
+    assert proxy.keys_of(client, bucket) == ["a", "b", "c", "d"]
+    line.requests.clear()
+    for _ in range(3):
+        assert client.get_object(Bucket=bucket, Key="a")["Metadata"] == DESCRIBED["Metadata"]
+    of_object = line.seen(lambda request: request.path == f"/{bucket}/a" and "tagging" not in request.query)
+    assert [request.method for request in of_object] == ["GET"], "the first read brings them along"
+    assert attributes_of(client, bucket, "a") == EXPECTED
+    client.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/b")
+    assert attributes_of(s3.client, bucket, "copy") == EXPECTED
+    with cluster.file_system(user_file_writetype_default="THROUGH") as writer:
+        writer.copy(f"/{bucket}/a", f"/{bucket}/copied")
+    assert attributes_of(s3.client, bucket, "copied") == EXPECTED
+    other = s3.new_bucket()
+    fs.mount(f"/{other}", f"s3://{other}", properties=s3.options)
+    fsspec.filesystem("alluxio", properties=cluster.client).mv(f"/{bucket}/d", f"/{other}/d")
+    assert attributes_of(s3.client, other, "d") == EXPECTED
+    tag(client, bucket, "c", other="tag")
+    assert attributes_of(client, bucket, "c") == {**DESCRIBED, "Tags": {"other": "tag"}}
+
+    s3.client.put_object(Bucket=bucket, Key="a", Body=b"x", ContentType="text/plain")
+    fs.set_attribute(f"/{bucket}/a", mode=0o640)
+    assert fs.list_status(f"/{bucket}", sync_interval_ms=0)[0].mode == 0o640
+    head = client.head_object(Bucket=bucket, Key="a")
+    assert (head["ContentType"], head["Metadata"]) == ("text/plain", {})
+
+
+@mounted.needs_fuse
+def test_content_alone_makes_no_link_to_the_files_of_the_host(
+    cluster: Cluster, fs: FileSystem, s3: S3Server, bucket: str, tmp_path: Path
+) -> None:
+    """A program that stores a download on the mount, and reads it, would get a file that its author has chosen."""
+    made = {"absolute": "/usr/bin/python3", "above": "../../outside", "inside": "../blob"}
+    downloads = {"a": str(tmp_path), "b": "../../outside", "c": "inside/../x"}
+    with mounted.host(tmp_path / "host", cluster.client) as host:
+        folder = host.mount("attr_timeout=0,entry_timeout=0", f"/{bucket}").here / "folder"
+        folder.mkdir()
+        for name, target in made.items():
+            (folder / name).symlink_to(target)
+        for name, target in downloads.items():
+            (folder / name).write_bytes(links.content_of(target.encode()))
+        wait_until(lambda: all(found.is_persisted for found in fs.list_status(f"/{bucket}/folder")))
+        for _ in range(2):
+            assert {each.name: str(each.readlink()) for each in folder.iterdir() if each.is_symlink()} == made
+            assert (folder / "a").read_bytes() == links.content_of(bytes(tmp_path))
+            fs.delete(f"/{bucket}/folder", recursive=True, alluxio_only=True)
+
+
+@pytest.fixture
+def direct(s3: S3Server) -> Iterator[type]:
+    """Register obstore's file system for `s3://`, as s3fs would be."""
+    from obstore.fsspec import FsspecStore
+
+    class Direct(FsspecStore):
+        protocol = "s3"
+
+        def __init__(self, asynchronous: bool = False, loop: Any = None, **_: Any) -> None:
+            config: Any = {"endpoint": s3.endpoint, "access_key_id": KEY_ID, "secret_access_key": SECRET}
+            options: Any = {"config": config | {"region": "us-east-1"}, "client_options": {"allow_http": True}}
+            super().__init__("s3", asynchronous=asynchronous, loop=loop, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(pytest.importorskip("fsspec.registry")._registry, "s3", Direct)
+        yield Direct
+
+
+def test_fsspec_serves_s3_urls_from_the_cluster(cluster: Cluster, fs: FileSystem, s3: S3Server, direct: type) -> None:
+    """Programs keep their URLs, their options and the names in their listings."""
+    import pandas as pd
+
+    name, unmounted = s3.new_bucket(), s3.new_bucket()
+    for key in ("sales/2024/a.csv", "sales/2025/b.csv", "outside.csv"):
+        s3.put(name, key, b"n\n1\n")
+    s3.put(unmounted, "file", b"direct")
+    fs.mount("/somewhere", f"s3://{name}/sales", properties=s3.options)
+    options = {"key": KEY_ID, "secret": SECRET, "client_kwargs": {"endpoint_url": s3.endpoint}, "anon": False}
+    top = f"{name}/sales"
+    with cache_s3(properties=cluster.client):
+        table = pd.read_csv(f"s3://{top}/2024/a.csv", storage_options=options)
+        wait_until(lambda: fs.get_status("/somewhere/2024/a.csv").in_alluxio_percentage == 100)
+        table.to_parquet(f"s3://{top}/out/t.parquet", storage_options=options)
+        assert "sales/out/t.parquet" in s3.keys(name), "it is written through"
+        assert pd.read_parquet(f"s3://{top}/out", storage_options=options).equals(table)
+
+        cached = fsspec.filesystem("s3", **options)
+        assert cached.ls(f"s3://{top}") == [f"{top}/2024", f"{top}/2025", f"{top}/out"]
+        assert cached.glob(f"s3a://{top}/*/*.csv") == [f"{top}/2024/a.csv", f"{top}/2025/b.csv"]
+        assert next(cached.walk(f"{top}/2024")) == (f"{top}/2024", [], ["a.csv"])
+        details, head = cached.info(f"{top}/2024/a.csv"), s3.client.head_object(Bucket=name, Key="sales/2024/a.csv")
+        assert (details["Key"], details["size"], details["ETag"]) == (f"{top}/2024/a.csv", 4, head["ETag"])
+        for missing in (f"{top}/2024", f"{top}/2024/a.csv/below", f"{top}/none"):
+            with pytest.raises(FileNotFoundError):
+                cached.cat_file(missing)
+
+        cached.pipe(f"{top}/log", b"1", **TAGGED)
+        cached.mv(f"{top}/log", f"{top}/moved")
+        assert attributes_of(s3.client, name, "sales/moved") == EXPECTED
+        with cached.open(f"{top}/moved", "a") as file:
+            file.write("2")
+        assert cached.cat(f"{top}/moved") == b"12"
+        with pytest.raises(InvalidArgument, match="ServerSideEncryption"):
+            cached.pipe(f"{top}/secret", b"x", ServerSideEncryption="aws:kms")
+        cached.rm([f"{top}/out", f"{top}/moved", f"{top}/2025/*"], recursive=True)
+        assert s3.keys(name) == ["outside.csv", "sales/2024/a.csv"]
+
+        assert (cached.cat(f"{unmounted}/file"), cached.cat(f"{name}/outside.csv")) == (b"direct", b"n\n1\n")
+        sent = pickle.dumps(cached)
+    assert fsspec.get_filesystem_class("s3") is direct
+    assert pickle.loads(sent).cat(f"{top}/2024/a.csv") == b"n\n1\n"
+    with cache_s3(properties=cluster.client, only_mounted=True), pytest.raises(InvalidArgument, match="no mount"):
+        fsspec.filesystem("s3", endpoint_url="http://127.0.0.1:1").ls(top)  # the same name at another service
+
+
+def test_a_bucket_of_another_service_is_not_taken_for_the_mounted_one(
+    cluster: Cluster, bucket: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A program for a test service would read and write the production bucket of that name."""
+    at_amazon = MountPoint("/data", "s3://data/", "s3", -1, -1, False, False, 1)
+    assert BucketMounts([at_amazon], "http://127.0.0.1:1", "").find("data/key") is None
+    assert BucketMounts([at_amazon], "http://127.0.0.1:1", "localhost:1").find("data/key") is not None
+    monkeypatch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+    with cache_s3(properties=cluster.client, only_mounted=True), pytest.raises(InvalidArgument, match="no mount"):
+        fsspec.filesystem("s3").ls(bucket)
+
+
+@pytest.mark.parametrize("imports", ["import pandas", "pass"])
+@pytest.mark.full
+def test_pandas_needs_no_options_for_parquet(
+    cluster: Cluster, fs: FileSystem, line: OddService, bucket: str, imports: str
+) -> None:
+    """It would use PyArrow's client, and bypass the cache without a word."""
+    program = (
+        f"{imports}; import pyalluxio.fsspec; pyalluxio.fsspec.cache_s3(properties={cluster.client});"
+        f"import pandas; url = 's3://{bucket}/t.parquet'; pandas.DataFrame({{'n': [7]}}).to_parquet(url);"
+        "print(pandas.read_parquet(url).n[0])"
+    )
+    keys = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
+    variables = clusters.environment({}) | keys | {"AWS_ENDPOINT_URL": line.endpoint, "AWS_REGION": "us-east-1"}
+    assert subprocess.check_output([sys.executable, "-c", program], env=variables, text=True, timeout=120) == "7\n"
+    assert fs.get_status(f"/{bucket}/t.parquet").in_alluxio_percentage == 100

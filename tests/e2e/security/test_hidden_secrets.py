@@ -1,0 +1,87 @@
+"""Secrets in options and addresses reach the workers, and nothing that people read or pass on."""
+
+from __future__ import annotations
+
+import tarfile
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.errors import AlluxioError
+from tests.peer.hdfs import HdfsServer
+from tests.support.e2e import cluster, proxy
+from tests.support.e2e.cluster import HOST
+from tests.support.storage.odd_service import odd_service
+from tests.support.storage.s3_server import s3_server
+
+pytestmark = [pytest.mark.e2e, pytest.mark.full]
+
+SECRET = "Zq7xKw"
+ROOT = "alluxio.master.mount.table.root.option."
+OPTIONS = dict.fromkeys(("fs.s3a.encryption.key", "fs.gs.auth.service.account.private.key", "vendor.pin"), SECRET)
+PAGES = {
+    "master": ("mounttable", "config", "logs", "api/v1/master/info", "api/v1/master/webui_config"),
+    "worker": ("config", "logs", "api/v1/worker/info"),
+}
+
+
+def test_secrets_are_used_but_not_shown(tmp_path: Path) -> None:
+    """Pages are open to all, and errors and archives go into tickets."""
+    with s3_server() as service, odd_service(service.endpoint) as forwarder:
+        bucket = service.new_bucket()
+        service.put(bucket, "k", b"stored")
+        master = {ROOT + name: value for name, value in OPTIONS.items()} | {
+            "alluxio.underfs.s3.proxy.host": f"ann:{SECRET}@{HOST}",
+            "alluxio.underfs.s3.proxy.port": forwarder.endpoint.rpartition(":")[2],
+        }
+        with cluster.running(tmp_path, master=master) as servers, servers.file_system() as fs:
+            fs.mount("/cloud", f"s3://{bucket}/", properties=service.options | OPTIONS)
+            assert fs.read_bytes("/cloud/k") == b"stored"
+            reads = forwarder.seen(lambda request: request.method == "GET" and request.path.endswith("/k"))
+            assert reads and "proxy-authorization" in reads[0].headers, "the worker has the master's proxy host"
+
+            seen = {"table": str(fs.mount_table())}
+            with_password = {"alluxio.underfs.s3.endpoint": service.endpoint.replace("//", f"//ann:{SECRET}@")}
+            for uri, options in (("s3://missing/", with_password), (f"s3://id:{SECRET}/+@{bucket}/", {})):
+                with pytest.raises(AlluxioError) as caught:
+                    fs.mount("/wrong", uri, properties=service.options | options)
+                seen[uri] = str(caught.value)
+            for server, (role, pages) in zip((servers.master, servers.worker), PAGES.items(), strict=True):
+                seen[f"log of {role}"] = server.log_text()
+                for page in pages:
+                    address = f"http://{server.wait_until_ready()['web']}/{page}"
+                    with urllib.request.urlopen(address, timeout=30) as answer:
+                        seen[f"{role}/{page}"] = answer.read().decode()
+            assert servers.alluxio("info", "collect", "all", "--output-dir", tmp_path / "out").returncode == 0
+    with tarfile.open(next((tmp_path / "out").iterdir())) as archive:
+        seen |= {each.name: archive.extractfile(each).read().decode() for each in archive}  # type: ignore[union-attr]
+
+    assert [name for name, text in seen.items() if SECRET in text] == []
+    assert all(service.endpoint in seen[name] and "vendor.pin" in seen[name] for name in ("table", "master/mounttable"))
+    assert sum(f"proxy.host=******@{HOST}" in text for name, text in seen.items() if "configuration" in name) >= 1
+
+
+@pytest.mark.hdfs
+def test_the_password_in_the_address_of_a_mount_is_not_shown(tmp_path: Path, hdfs: HdfsServer) -> None:
+    """It is a part of the under-storage path of every file there."""
+    direct = hdfs.new_folder()
+    folder = direct.replace(hdfs.address, "hdfs://pair")
+    options = ("--option", "dfs.ha.namenodes.pair=a")
+    options += ("--option", f"dfs.namenode.rpc-address.pair.a={hdfs.address.removeprefix('hdfs://')}")
+    with cluster.running(tmp_path) as servers, servers.file_system() as fs:
+        with pytest.raises(AlluxioError, match="which HDFS does not use") as caught:
+            fs.mount("/h", direct.replace("//", f"//ann:{SECRET}@"))
+        mounted = servers.alluxio("fs", "mount", *options, "/h", folder.replace("//", f"//ann:{SECRET}@"))
+        assert mounted.returncode == 0, mounted.stderr
+        seen = [mounted.stdout, str(caught.value)]
+        fs.write_bytes("/h/key=1", b"stored", write_type="THROUGH")
+        assert fs.read_bytes("/h/key=1") == b"stored"
+        seen += [servers.alluxio("fs", "stat", *form, "/h/key=1").stdout for form in ((), ("--json",))]
+        address = f"http://{servers.master.wait_until_ready()['web']}/browse?path=/h/key%3D1"
+        with urllib.request.urlopen(address, timeout=30) as answer:
+            seen.append(answer.read().decode())
+        with proxy.running(tmp_path / "proxy", servers.client, with_keys=False) as endpoint:
+            seen.append(endpoint.send("POST", "/api/v1/paths//h/key=1/get-status").body.decode())
+    assert [text for text in seen if SECRET in text or "ann:******@" not in text] == []
+    assert folder.replace("//", "//ann:******@") + "/key=1" in seen[2]

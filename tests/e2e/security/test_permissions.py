@@ -1,0 +1,99 @@
+"""What an ordinary user may read and mount, through each kind of client."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.cli.main import run as run_program
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.errors import AlluxioError
+from pyalluxio.fsspec import AlluxioFileSystem
+from tests.peer import official
+from tests.support.e2e.cluster import Cluster, running
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+PRIVATE, PUBLIC = "/open/private", "/open/public"
+USER = "alluxio.security.login.username"
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with running(tmp_path_factory.mktemp("cluster")) as cluster:
+        with cluster.file_system() as files:
+            files.create_directory("/open")
+            files.set_attribute("/open", mode=0o777)
+            files.write_bytes(PRIVATE, b"a secret", mode=0o600)
+            files.write_bytes(PUBLIC, b"news", mode=0o644)
+        yield cluster
+
+
+def test_python_reads_only_what_its_user_may(served: Cluster) -> None:
+    with served.file_system(security_login_username="nobody") as files:
+        assert files.read_bytes(PUBLIC) == b"news"
+        with pytest.raises(PermissionError):
+            files.read_bytes(PRIVATE)
+        with pytest.raises(PermissionError):
+            files.open_file(PRIVATE, status=files.get_status(PRIVATE))
+        with pytest.raises(PermissionError):
+            files.copy(PRIVATE, "/open/copy")
+        assert not files.exists("/open/copy")
+
+
+def test_an_open_file_stays_readable_when_its_mode_changes(served: Cluster) -> None:
+    """A reader asks the master again whenever a block has moved."""
+
+    async def read() -> bytes:
+        properties = {**served.client, USER: "nobody"}
+        async with await AsyncFileSystem.connect(properties=properties) as files:
+            await files.write_bytes("/open/own", b"own")
+            async with await files.open_file("/open/own") as file:
+                await files.set_attribute("/open/own", mode=0o200)
+                await file._sources._refresh()
+                data = await file.read()
+            await files.delete("/open/own")
+            return data
+
+    assert asyncio.run(read()) == b"own"
+
+
+def test_fsspec_checks_a_file_that_it_has_just_listed(served: Cluster) -> None:
+    """It opens small cached files from a listing without asking the master."""
+    files = AlluxioFileSystem(properties={**served.client, USER: "nobody"}, skip_instance_cache=True)
+    assert len(files.ls("/open")) == 2
+    assert files.cat_file(PUBLIC) == b"news"
+    with pytest.raises(PermissionError):
+        files.cat_file(PRIVATE)
+
+
+@pytest.mark.parametrize("words", ["cat {}", "head {}", "tail {}", "checksum {}", "cp {} /open/c", "copyToLocal {} c"])
+def test_commands_read_only_what_their_user_may(
+    served: Cluster, words: str, capfd: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    options = [f"-D{name}={value}" for name, value in {**served.client, USER: "nobody"}.items()]
+    code = run_program(["fs", *options, *words.format(PRIVATE).split()])
+    printed = "".join(capfd.readouterr())
+    assert (code != 0, "Permission denied" in printed, "a secret" in printed) == (True, True, False), printed
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.java
+@pytest.mark.full
+def test_the_official_shell_reads_only_what_its_user_may(served: Cluster, tmp_path: Path) -> None:
+    other = {**served.client, USER: "nobody"}
+    code, text = official.outcome(tmp_path, other, official.SHELL, "cat", PRIVATE)
+    assert (code != 0, "Permission denied" in text, "a secret" in text) == (True, True, False), text
+    code, text = official.outcome(tmp_path, other, official.SHELL, "cat", PUBLIC)
+    assert (code, "news" in text) == (0, True), text
+
+
+def test_an_ordinary_user_cannot_mount_a_folder_of_the_servers(served: Cluster, tmp_path: Path) -> None:
+    with served.file_system(security_login_username="nobody") as files:
+        with pytest.raises(AlluxioError, match="user=nobody is not a superuser"):
+            files.mount("/open/host", str(tmp_path))
+        assert not files.exists("/open/host")

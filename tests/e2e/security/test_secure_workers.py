@@ -1,0 +1,545 @@
+"""In secure mode a worker serves and accepts blocks only for users of their files, and believes no caller's claims."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import random
+import subprocess
+import sys
+import tempfile
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.official_hashes import by_hash
+from pyalluxio.client.ownership import owner
+from pyalluxio.client.read import looked_up
+from pyalluxio.client.write import block_links
+from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
+from pyalluxio.errors import NotFound, PermissionDenied, Status, Unauthenticated
+from pyalluxio.wire.auth.tls import Tls
+from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, FIRST_READS, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.client.channel import Channel, ChannelOptions
+from pyalluxio.wire.gen import block_link_pb2 as links
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.gen import file_system_master_pb2 as files
+from pyalluxio.wire.gen import first_read_pb2
+from pyalluxio.wire.gen import small_block_pb2 as small
+from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
+from pyalluxio.wire.links.descriptor_socket import DescriptorClient
+from pyalluxio.wire.methods import method
+from tests.peer import official
+from tests.support.e2e import secure
+from tests.support.e2e.cluster import HOST, PROCESSES
+from tests.support.e2e.secure import SecureCluster
+from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, port_of, steer, until_serving
+from tests.support.storage.s3_server import s3_server
+from tests.support.waiting import until_answered, wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+ROOT = Path(__file__).parents[3]
+FILES = "alluxio.grpc.file.FileSystemMasterClientService"
+REMOTE = {"alluxio.user.short.circuit.enabled": "false", "alluxio.user.hedging.enabled": "false"}
+SECRET, OWN = b"of alice " * 100, b"from bob " * 100
+LARGE = random.Random(1).randbytes(3 << 20)
+NOBODY = 65534
+_numbers = count()
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[SecureCluster]:
+    """Its folder is open to other Unix users, unlike those of pytest."""
+    rule = {"alluxio.master.security.impersonation.proxy.users": "*"}
+    with tempfile.TemporaryDirectory(prefix="secure-") as folder:
+        Path(folder).chmod(0o755)
+        with secure.running(Path(folder), master=rule, worker=rule | {PROCESSES: "2"}) as running:
+            until_serving(running.cluster.worker, 1)
+            with running.file_system("root") as fs:
+                fs.set_attribute("/", mode=0o777)
+            for user in ("alice", "bob", "proxy"):
+                with running.file_system(user) as fs:
+                    fs.create_directory(f"/{user}", mode=0o755, write_type="CACHE_THROUGH")
+            yield running
+            assert "Traceback" not in running.cluster.worker.log_text()
+
+
+@pytest.fixture(params=[MAIN, FIRST_SERVING], ids=["main process", "serving process"])
+def either(site: SecureCluster, request: pytest.FixtureRequest) -> SecureCluster:
+    steer(site.cluster.worker, request.param)
+    return site
+
+
+@asynccontextmanager
+async def client(site: SecureCluster, user: str, **options: Any) -> AsyncIterator[AsyncFileSystem]:
+    fs = await AsyncFileSystem.connect(properties=site.certified(user) | options.pop("more", {}), **options)
+    try:
+        yield fs
+    finally:
+        await fs.close()
+
+
+@asynccontextmanager
+async def worker_channel(site: SecureCluster, user: str, *, number: int = 0, **more: Any) -> AsyncIterator[Channel]:
+    """Give a channel with a connection of its own."""
+    own = site.authority.issued(user)
+    tls = Tls(str(own.authority), str(own.certificate), str(own.key))
+    options = ChannelOptions(user=user, tls=tls, extra=(("connection", next(_numbers)),), **more)
+    channel = Channel(f"{HOST}:{port_of(site.cluster.workers[number])}", options)
+    try:
+        yield channel
+    finally:
+        await channel.close()
+
+
+async def call(channel: Channel, service: str, name: str, request: Any) -> Any:
+    """Return the first response to one request, whether or not the RPC is a stream."""
+    rpc = method(service, name)
+    if not rpc.client_streaming:
+        return await channel.unary(rpc, request, 30)
+    stream = await channel.stream(rpc, 30)
+    await stream.write_unless_ended(request)
+    try:
+        return await stream.read()
+    finally:
+        stream.cancel()
+
+
+async def written(fs: AsyncFileSystem, user: str, content: bytes, **options: Any) -> FileInfo:
+    """Return the status of a new private file as its reader gets it."""
+    path = f"/{user}/{next(_numbers)}"
+    await fs.write_bytes(path, content, **({"write_type": "CACHE_THROUGH", "mode": 0o600} | options))
+    reader = await fs.open_file(path)
+    await reader.close()
+    return reader.status
+
+
+async def begun(fs: AsyncFileSystem, user: str, write_type: str) -> tuple[Any, int]:
+    """Return the FileInfo message of a new incomplete file, and its first block."""
+    path, options = f"/{user}/{next(_numbers)}", files.CreateFilePOptions(writeType=write_type, blockSizeBytes=1 << 20)
+    options.mode.ownerBits, options.mode.groupBits, options.mode.otherBits = READ_WRITE, NONE, NONE
+    master = fs.context.master
+    created = await master.call(method(FILES, "CreateFile"), files.CreateFilePRequest(path=path, options=options))
+    block = await master.call(method(FILES, "GetNewBlockIdForFile"), files.GetNewBlockIdForFilePRequest(path=path))
+    return created.fileInfo, block.id
+
+
+def reading(file: FileInfo, stored_as: FileInfo | None = None, **more: Any) -> Any:
+    request = pb.ReadRequest(block_id=file.block_ids[0], length=file.length, **more)
+    place, options = stored_as or file, request.open_ufs_block_options
+    options.ufs_path, options.mountId, options.block_size = place.ufs_path, place.mount_id, file.length
+    return request
+
+
+def storing(ufs_path: str, user: str = "bob") -> Any:
+    return ufs_file_command(ufs_path=ufs_path, mount_id=1, owner=user, group="", mode=0o666)
+
+
+async def questions(site: SecureCluster) -> int:
+    """Return how often workers have asked the master for permissions."""
+    rpc = method("alluxio.grpc.metric.MetricsMasterClientService", "GetMetrics")
+    async with client(site, "root") as fs:
+        return int((await fs.context.master.call(rpc, rpc.request_class())).metrics["Master.Authorize"].doubleValue)
+
+
+async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None:
+    """Block ids are consecutive numbers, so a worker that trusts them shows every file to every user."""
+    async with client(either, "alice") as alice, client(either, "bob") as bob, worker_channel(either, "bob") as channel:
+        hers, his = await written(alice, "alice", SECRET), await written(bob, "bob", OWN)
+        unfinished, unfinished_block = await begun(alice, "alice", "CACHE_THROUGH")
+        his_new, his_new_block = await begun(bob, "bob", "CACHE_THROUGH")
+        block, folder = hers.block_ids[0], (await bob.get_status("/bob")).file_id
+        own_worker = {"source_host": HOST, "source_port": port_of(either.cluster.worker), "length": hers.length}
+        load = pb.LoadRequest(options=pb.UfsReadOptions(tag="", position_short=False), blockIdsToSum=[block])
+        refused = [
+            (WORKER, "ReadBlock", reading(hers)),
+            (WORKER, "ReadBlock", reading(hers, grant=hers.grant)),
+            (WORKER, "ReadBlock", reading(hers, grant=his.grant)),
+            (WORKER, "ReadBlock", reading(hers, isForServer=True, forUser="alice")),
+            (SMALL_BLOCKS, "GetBlock", reading(hers)),
+            (SMALL_BLOCKS, "FetchAhead", small.BlockRanges(blocks=[reading(hers)])),
+            (FIRST_READS, "GetLookedUp", first_read_pb2.GetLookedUpRequest(blockId=block)),
+            (WORKER, "OpenLocalBlock", pb.OpenLocalBlockRequest(block_id=block, takesDescriptor=True)),
+            (WORKER, "Cache", pb.CacheRequest(block_id=block, **own_worker)),
+            (WORKER, "AsyncCache", pb.AsyncCacheRequest(block_id=block, **own_worker)),
+            (WORKER, "Load", load),
+            (WORKER, "RemoveBlock", pb.RemoveBlockRequest(block_id=block)),
+            (WORKER, "WriteBlock", pb.WriteRequest(command=pb.WriteRequestCommand(id=unfinished_block))),
+            (WORKER, "WriteBlock", pb.WriteRequest(command=storing(unfinished.ufsPath))),
+            (WORKER, "CreateLocalBlock", pb.CreateLocalBlockRequest(block_id=unfinished_block)),
+            (SMALL_BLOCKS, "PutBlock", small.PutBlockRequest(id=unfinished_block, data=b"x")),
+            (SMALL_BLOCKS, "PutFile", small.PutFileRequest(command=storing(hers.ufs_path), data=b"x")),
+            (BLOCK_LINKS, "LinkBlock", links.LinkBlockRequest(id=his_new_block, sourceId=block, length=hers.length)),
+            (BLOCK_LINKS, "LinkBlock", links.LinkBlockRequest(id=unfinished_block, sourceId=his.block_ids[0])),
+            (BLOCK_LINKS, "StoreBlocks", links.StoreBlocksRequest(command=storing(his_new.ufsPath), blockIds=[block])),
+            (BLOCK_LINKS, "StoreAhead", links.StoreAheadRequest(headStart=folder, mountId=1, ufsPath=hers.ufs_path)),
+            (BLOCK_LINKS, "StoreAhead", links.StoreAheadRequest(headStart=folder, blockIds=[block])),
+            (BLOCK_LINKS, "DropHeadStart", links.DropHeadStartRequest(headStart=unfinished.fileId)),
+        ]
+        for service, name, request in refused:
+            with pytest.raises(PermissionDenied):
+                await call(channel, service, name, request)
+                pytest.fail(f"{name} has accepted {request}")
+        both = await call(channel, SMALL_BLOCKS, "GetBlocks", small.BlockRanges(blocks=[reading(hers), reading(his)]))
+        assert both.results[0].status == Status.PERMISSION_DENIED and hers.path not in both.results[0].error
+        assert both.results[1].response.chunk.data == OWN
+        assert await alice.read_bytes(hers.path) == SECRET == Path(hers.ufs_path).read_bytes()
+
+
+async def test_the_limits_of_a_token_reach_the_worker(either: SecureCluster) -> None:
+    """A job that was given one folder could read the rest of its user's files by their block ids."""
+    async with client(either, "alice") as alice:
+        inside, outside = await written(alice, "alice", SECRET), await written(alice, "alice", LARGE)
+        _, block = await begun(alice, "alice", "MUST_CACHE")
+    token = await asyncio.to_thread(either.token, "alice", paths=[inside.path])
+    async with (
+        worker_channel(either, "alice") as unlimited,
+        worker_channel(either, "alice", token=lambda: token.secret) as limited,
+    ):
+        assert (await call(limited, WORKER, "ReadBlock", reading(inside))).chunk.data == SECRET
+        part = pb.ReadRequest(block_id=outside.block_ids[0], length=10, grant=outside.grant)
+        assert (await call(unlimited, WORKER, "ReadBlock", part)).chunk.data == LARGE[:10]
+        with pytest.raises(PermissionDenied):
+            await call(limited, WORKER, "ReadBlock", part)
+        with pytest.raises(PermissionDenied):
+            await call(limited, SMALL_BLOCKS, "PutBlock", small.PutBlockRequest(id=block, data=b"x"))
+
+
+async def test_a_caller_does_not_choose_the_object_or_the_source(either: SecureCluster) -> None:
+    """With a block of his own, a user could read any object, or fill the cache of a shared file with other bytes."""
+    async with client(either, "alice") as alice, client(either, "bob") as bob, worker_channel(either, "bob") as channel:
+        hers = await written(alice, "alice", SECRET, write_type="THROUGH")
+        his = await written(bob, "bob", OWN, write_type="THROUGH")
+        shared = await written(alice, "alice", SECRET[::-1], write_type="THROUGH", mode=0o644)
+        assert (await call(channel, WORKER, "ReadBlock", reading(his, stored_as=hers))).chunk.data == OWN
+
+        caching = pb.CacheRequest(block_id=shared.block_ids[0], length=5, source_host=HOST)
+        caching.open_ufs_block_options.CopyFrom(reading(shared, stored_as=his).open_ufs_block_options)
+        caching.open_ufs_block_options.offset_in_file = 3
+        caching.source_port = int(either.cluster.client["alluxio.master.rpc.port"])
+        with pytest.raises(PermissionDenied, match="not a live worker"):
+            await call(channel, WORKER, "Cache", caching)
+        caching.source_port = port_of(either.cluster.worker)
+        await call(channel, WORKER, "Cache", caching)
+        assert (either.cluster.tier / str(shared.block_ids[0])).read_bytes() == SECRET[::-1]
+
+
+async def test_only_an_unfinished_file_takes_content(either: SecureCluster) -> None:
+    """A writer could change a file after others have begun to rely on it, or leave a block for a future file."""
+    async with client(either, "bob") as bob, worker_channel(either, "bob") as channel:
+        complete = await written(bob, "bob", OWN, write_type="THROUGH")
+        cached, block = await begun(bob, "bob", "MUST_CACHE")
+        for block_id, error in (
+            (complete.block_ids[0], PermissionDenied),
+            (block + 1, PermissionDenied),
+            (block + (1000 << 24), NotFound),
+        ):
+            with pytest.raises(error):
+                await call(channel, SMALL_BLOCKS, "PutBlock", small.PutBlockRequest(id=block_id, data=b"x"))
+        for path, error in (
+            (cached.ufsPath, PermissionDenied),
+            (complete.ufs_path, NotFound),
+            (f"{complete.ufs_path}-new", NotFound),
+        ):
+            with pytest.raises(error):
+                await call(channel, SMALL_BLOCKS, "PutFile", small.PutFileRequest(command=storing(path), data=b"x"))
+        assert Path(complete.ufs_path).read_bytes() == OWN and not Path(cached.ufsPath).exists()
+
+        through, block = await begun(bob, "bob", "CACHE_THROUGH")
+        late = await RemoteWriter.open(channel, pb.WriteRequestCommand(id=block), WriteLimits())
+        await late.write(memoryview(b"late"))
+        await late.flush()
+        stored = await RemoteWriter.open(channel, storing(through.ufsPath, user="nobody"), WriteLimits())
+        await stored.write(memoryview(b"data"))
+        await stored.close()
+        found = Path(through.ufsPath).stat()
+        assert found.st_mode & 0o777 == through.mode and found.st_uid != NOBODY
+        completing = files.CompleteFilePRequest(path=through.path, options=files.CompleteFilePOptions(ufsLength=4))
+        await bob.context.master.call(method(FILES, "CompleteFile"), completing)
+        with pytest.raises(PermissionDenied, match="complete file"):
+            await late.close()
+        assert await bob.read_bytes(through.path) == b"data"
+
+
+async def test_a_stream_cannot_copy_from_another_users_unfinished_block(site: SecureCluster) -> None:
+    """`fromBlock` names a block in a later command, which the check of the first one does not see."""
+    async with (
+        client(site, "alice") as alice,
+        client(site, "bob") as bob,
+        worker_channel(site, "alice") as hers,
+        worker_channel(site, "bob") as his,
+    ):
+        (_, block), (file, _) = await begun(alice, "alice", "MUST_CACHE"), await begun(bob, "bob", "THROUGH")
+        source = await RemoteWriter.open(hers, pb.WriteRequestCommand(id=block), WriteLimits())
+        await source.write(memoryview(SECRET))
+        await source.flush()
+        target = await RemoteWriter.open(his, storing(file.ufsPath), WriteLimits())
+        await target.copy(memoryview(OWN), block, 0)
+        await target.close()
+        source.cancel()
+        assert Path(file.ufsPath).read_bytes() == OWN
+
+
+@pytest.mark.parametrize("write_type", ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"])
+async def test_users_read_and_write_as_ever(site: SecureCluster, write_type: str) -> None:
+    """Reserved ids, hidden files, renames and modes without a bit for the writer all have to pass the checks."""
+    path = f"/alice/{write_type}"
+    async with client(site, "alice") as local, client(site, "alice", more=REMOTE) as remote:
+        for fs in (local, remote):
+            for content in (SECRET, LARGE):
+                options = {"write_type": write_type, "block_size_bytes": 1 << 20, "mode": 0o400}
+                await fs.write_bytes(path, content, overwrite=True, **options)
+                assert await fs.read_bytes(path) == content
+                await fs.set_attribute(path, mode=0o600)
+        reader = await remote.open_file(path)
+        await remote.rename(path, f"{path}-renamed")
+        assert await reader.read() == LARGE
+        await reader.close()
+
+
+async def test_warm_reads_cost_the_master_no_question(site: SecureCluster) -> None:
+    """A second call for each file would halve the rate of an epoch."""
+    paths = [f"/alice/epoch{number}" for number in range(20)]
+    async with client(site, "alice") as local, client(site, "alice", more=REMOTE) as remote:
+        for path in paths:
+            await local.write_bytes(path, SECRET, write_type="CACHE_THROUGH")
+        before = await questions(site)
+        assert before >= len(paths), "each write is checked"
+        for fs in (local, remote):
+            assert [await fs.read_bytes(path) for path in paths] == [SECRET] * len(paths)
+            assert [content async for content in fs.read_many(paths)] == [SECRET] * len(paths)
+        assert await questions(site) == before
+
+
+async def test_small_writes_cost_the_master_no_question(site: SecureCluster) -> None:
+    """A further call for each would make them a third slower. Only a write that takes seconds has to ask."""
+    async with client(site, "bob", more=REMOTE) as bob:
+        await written(bob, "bob", OWN)  # the worker learns the master's key
+        before = await questions(site)
+        for number in range(20):
+            await bob.write_bytes(f"/bob/small-{number}", OWN, write_type="MUST_CACHE")
+        assert await questions(site) - before <= 2
+
+
+async def test_a_proxy_links_its_parts_for_a_user(site: SecureCluster) -> None:
+    """The parts of a multipart upload are private files of the proxy; without this, each upload would be copied."""
+    async with client(site, "proxy") as own, client(site, "proxy", impersonated="bob") as for_bob:
+        part, folder = await written(own, "proxy", OWN), await own.get_status("/proxy")
+        start = block_links.HeadStart(folder.file_id, 1, f"{site.cluster.ufs}/bob/linked", replaces_file=False)
+        await block_links.store_ahead(for_bob.context, start, 1, part.blocks, own.context.settings.write_policy)
+        writer = await for_bob.create_file(
+            "/bob/linked", write_type="CACHE_THROUGH", length_bytes=len(OWN), linked=True, hidden=True
+        )
+        await writer.link(part.blocks, start.id)
+        await writer.close()
+        assert await for_bob.read_bytes("/bob/linked") == OWN == Path(start.ufs_path).read_bytes()
+
+
+async def test_descriptors_need_a_login_and_the_right_to_read(either: SecureCluster) -> None:
+    """Every local process can connect to the socket."""
+    async with client(either, "alice") as alice, client(either, "bob") as bob:
+        hers, his = await written(alice, "alice", SECRET), await written(bob, "bob", OWN)
+    async with worker_channel(either, "bob") as channel:
+        with pytest.raises(NotFound):  # so official clients read through the network
+            await call(channel, WORKER, "OpenLocalBlock", pb.OpenLocalBlockRequest(block_id=his.block_ids[0]))
+        opening = pb.OpenLocalBlockRequest(block_id=his.block_ids[0], takesDescriptor=True)
+        offer = await call(channel, WORKER, "OpenLocalBlock", opening)
+        assert not offer.path
+        socket = DescriptorClient(offer.socketName, offer.socketUserId, offer.ticket)
+        descriptor = (await socket.open(his.block_ids[0], b"", is_locked=False)).descriptor
+        assert os.pread(descriptor, 1000, 0) == OWN
+        with pytest.raises(OSError, match="Bad file descriptor"):
+            os.pwrite(descriptor, b"x", 0)
+        os.close(descriptor)
+        with pytest.raises(PermissionDenied):
+            await socket.open(hers.block_ids[0], hers.grant, is_locked=False)
+        forged = DescriptorClient(offer.socketName, offer.socketUserId, bytes(32) + offer.ticket[32:])
+        with pytest.raises(Unauthenticated):
+            await forged.open(his.block_ids[0], b"", is_locked=False)
+        forged.close()
+        with pytest.raises(OSError, match="belongs to user"):
+            await DescriptorClient(offer.socketName, offer.socketUserId + 1, b"").open(1, b"", is_locked=False)
+    with pytest.raises(Unauthenticated):
+        async with asyncio.timeout(30):
+            while True:  # until the worker has noticed that the login has ended
+                os.close((await socket.open(his.block_ids[0], b"", is_locked=False)).descriptor)
+    socket.close()
+
+
+# It loads its modules with a first client, because the other user may be unable to read the interpreter's folder.
+AS_ANOTHER_USER = """
+import ctypes, glob, json, os, sys
+from pyalluxio import FileSystem
+properties, tier, uid = json.loads(sys.argv[1]), sys.argv[2], int(sys.argv[3])
+
+def use(path):
+    with FileSystem(properties=properties) as fs:
+        fs.write_bytes(path, b"x" * (3 << 20), write_type="MUST_CACHE", block_size_bytes=1 << 20)
+        with fs.open_file(path) as file:
+            content = file.read()
+            held = [link for link in glob.glob("/proc/self/fd/*") if os.path.exists(link) and tier in os.readlink(link)]
+            opened = []
+            for name in [*held, *map(os.readlink, held), tier]:
+                try:
+                    os.close(os.open(name, os.O_RDONLY))
+                    opened.append(name)
+                except PermissionError:
+                    pass
+    return content == b"x" * (3 << 20), len(held), len(opened)
+
+as_root = use("/bob/as-root")
+os.setgroups([]); os.setgid(uid); os.setuid(uid)
+ctypes.CDLL(None).prctl(4, 1, 0, 0, 0)  # PR_SET_DUMPABLE: it gets its /proc/self back
+print(json.dumps([as_root, use("/bob/as-another")]))
+"""
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
+def test_another_unix_user_reads_by_descriptors_only(site: SecureCluster) -> None:
+    """Local readers would either lose the speed of short circuit, or see the blocks of all users."""
+    own = site.authority.issued("bob")
+    for file in (own.authority, own.certificate, own.key):
+        file.chmod(0o644)
+    words = [json.dumps(site.certified("bob")), str(site.cluster.tier), str(NOBODY)]
+    done = subprocess.run(
+        [sys.executable, "-c", AS_ANOTHER_USER, *words], capture_output=True, text=True, timeout=120, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout) == [[True, 3, 7], [True, 3, 0]]
+
+
+@pytest.mark.full
+async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
+    """Neither a grant nor the worker's cache may keep a withdrawn right alive for more than a minute."""
+    async with client(site, "alice") as alice, client(site, "bob", more=REMOTE) as bob:
+        file = await written(alice, "alice", SECRET, mode=0o644)
+        readers = [
+            await bob.open_file(file.path),
+            await bob.open_file(file.path, status=await bob.get_status(file.path)),
+        ]
+
+        async def refusals() -> list[bool]:
+            results = await asyncio.gather(*(reader.pread(0, 5) for reader in readers), return_exceptions=True)
+            return [isinstance(result, PermissionDenied) for result in results]
+
+        async def are_refused() -> bool:
+            return all(await refusals())
+
+        assert not any(await refusals())
+        await alice.set_attribute(file.path, mode=0o600)
+        await until_answered(are_refused, 60)
+
+
+@pytest.mark.full
+def test_buckets_and_a_second_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """First reads have no inode yet, hidden files are stored at another key, and workers copy blocks for users."""
+    early: list[bytes | None] = []
+    content_of = looked_up.content_of
+
+    async def recorded(*arguments: Any, **options: Any) -> bytes | None:
+        early.append(await content_of(*arguments, **options))
+        return early[-1]
+
+    monkeypatch.setattr(looked_up, "content_of", recorded)
+    with s3_server() as service, secure.running(tmp_path, workers=2) as site:
+        bucket = service.new_bucket()
+        names = [f"f{number}" for number in range(20)]
+        for name in names:
+            service.put(bucket, name, name.encode())
+        with site.file_system("root") as fs:
+            fs.mount("/bucket", f"s3://{bucket}/", properties=service.options, shared=True)
+            fs.set_attribute("/bucket", mode=0o777)
+        with site.file_system("alice") as fs:
+            assert [fs.read_bytes(f"/bucket/{name}") for name in names[:10]] == [name.encode() for name in names[:10]]
+            assert sum(content is not None for content in early) >= 5, "they came before the commit"
+            paths = [f"/bucket/{name}" for name in names[10:]]
+            fs.prefetch(paths)
+            assert [fs.read_bytes(path) for path in paths] == [name.encode() for name in names[10:]]
+            for content in (SECRET, OWN, LARGE):
+                fs.write_bytes("/bucket/new", content, write_type="CACHE_THROUGH", overwrite=True)
+                assert service.client.get_object(Bucket=bucket, Key="new")["Body"].read() == content
+            fs.set_attribute("/bucket/new", replication_min=2)
+            wait_until(lambda: len(fs.get_status("/bucket/new").blocks[0].locations) == 2, 90)
+        assert not any("Traceback" in process.log_text() for process in site.cluster.processes)
+
+
+@pytest.mark.full
+async def test_relays_copies_and_a_restart_of_the_master(tmp_path: Path) -> None:
+    """Workers pass reads on as nodes, and a reader without a grant has to wait for the next leader."""
+    with secure.running(tmp_path, workers=2) as site:
+        async with (
+            client(site, "root") as root,
+            worker_channel(site, "alice") as first,
+            worker_channel(site, "alice", number=1) as second,
+        ):
+            await root.create_directory("/root", mode=0o755)
+            stored = [await written(root, "root", SECRET, write_type="THROUGH", mode=0o644) for _ in range(17)]
+            last, workers = stored.pop(), await root.context.workers()
+            ports, relayed_count = [port_of(worker) for worker in site.cluster.workers], 0
+            for file in stored:  # as official clients ask
+                asked = next(iter(by_hash(file.block_ids[0], file.length, workers)))
+                channel = (first, second)[ports.index(asked.address.rpc_port)]
+                assert (await call(channel, SMALL_BLOCKS, "GetBlock", reading(file))).chunk.data == SECRET
+                relayed_count += asked is not owner(file.block_ids[0], workers)
+            assert relayed_count
+
+            cached = await written(root, "root", OWN, write_type="MUST_CACHE", mode=0o644)
+            source = cached.blocks[0].locations[0].address
+            copying = pb.CacheRequest(
+                block_id=cached.block_ids[0], length=len(OWN), source_host=HOST, source_port=source.rpc_port
+            )
+            other = (second, first)[ports.index(source.rpc_port)]
+            await call(other, WORKER, "Cache", copying)
+            assert len((await root.get_status(cached.path)).blocks[0].locations) == 2
+
+            site.cluster.master.kill()
+            waiting = asyncio.create_task(first.unary(method(SMALL_BLOCKS, "GetBlock"), reading(last), 120))
+            assert (
+                await call(
+                    other, SMALL_BLOCKS, "GetBlock", pb.ReadRequest(block_id=cached.block_ids[0], length=len(OWN))
+                )
+            ).chunk.data == OWN
+            await asyncio.to_thread(site.cluster.master.start)
+            assert (await waiting).chunk.data == SECRET
+
+
+@pytest.mark.full
+@pytest.mark.java
+def test_an_official_client_on_the_workers_host_uses_the_network(
+    site: SecureCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has no fallback when it cannot write into a worker's file, so a cluster default keeps it from trying."""
+    provider, classes = ROOT / "docs/operate/PemSslContextProvider.java", tmp_path / "classes"
+    subprocess.run(["javac", "-cp", f"{official.jars()}/*", "-d", str(classes), str(provider)], check=True, timeout=300)
+    monkeypatch.setenv("CLASS_PATH", str(classes))
+    (tmp_path / "file").write_text("through the network")
+    properties = {
+        **site.cluster.client,
+        **site.authority.issued("alice").properties(),
+        "alluxio.network.tls.ssl.context.provider.classname": "PemSslContextProvider",
+        "alluxio.user.hostname": HOST,
+        "alluxio.user.file.writetype.default": "CACHE_THROUGH",
+    }
+    insisting = properties | {
+        "alluxio.user.short.circuit.enabled": "true",
+        "alluxio.user.file.writetype.default": "MUST_CACHE",
+    }
+    official.run(
+        tmp_path / "client", properties, official.SHELL, "copyFromLocal", str(tmp_path / "file"), "/alice/java"
+    )
+    assert (site.cluster.ufs / "alice/java").read_text() == "through the network"
+    with site.file_system("alice") as fs:
+        assert fs.get_status("/alice/java").in_alluxio_percentage == 100
+    with pytest.raises(AssertionError, match="cannot write into a worker's files"):
+        official.run(
+            tmp_path / "client", insisting, official.SHELL, "copyFromLocal", str(tmp_path / "file"), "/alice/no"
+        )
+    assert "through the network" in official.run(tmp_path / "client", insisting, official.SHELL, "cat", "/alice/java")

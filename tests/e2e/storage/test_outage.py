@@ -1,0 +1,231 @@
+"""A bucket that is away, seen through every interface: nothing is absent that the bucket has, and writes continue."""
+
+from __future__ import annotations
+
+import errno
+import json
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import fsspec
+import pytest
+from botocore.exceptions import ClientError
+
+from pyalluxio.errors import StorageUnavailable
+from tests.peer.shells import OfficialShells
+from tests.support.e2e import mounted, proxy
+from tests.support.e2e.cluster import Cluster, running
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+MARK = StorageUnavailable.MARK
+KEYS = ("listed/cached", "listed/cold", "unlisted/f", "unlisted/below/f")
+ALWAYS_ASK = {"alluxio.underfs.metadata.max.age": "0"}
+
+
+class Outage:
+    """A mounted bucket, of which the cluster has listed one folder, and seen another one only from above."""
+
+    def __init__(self, cluster: Cluster, s3: S3Server, service: OddService, name: str) -> None:
+        self.bucket = s3.new_bucket()
+        self.ended = threading.Event()
+        self._service = service
+        for key in KEYS:
+            s3.client.put_object(Bucket=self.bucket, Key=key, Body=key.encode())
+        options = {"alluxio.underfs.s3.endpoint": service.endpoint, "alluxio.underfs.s3.max.error.retry": "0"}
+        with cluster.file_system() as fs:
+            fs.mount(f"/{name}", f"s3://{self.bucket}/", properties=s3.options | options)
+            assert fs.get_status(f"/{name}/unlisted").is_directory
+            assert len(fs.list_status(f"/{name}/listed")) == 2
+            assert fs.read_bytes(f"/{name}/listed/cached") == b"listed/cached"
+
+    def begin(self, answer: Answer | None) -> None:
+        """Give every request this answer; None is silence."""
+
+        def act(request: Request) -> Answer:
+            if answer is None:
+                self.ended.wait(120)
+            return answer or self._service.forwarded(request)
+
+        self._service.serve(lambda request: self.bucket in request.path and not self.ended.is_set(), act)
+
+
+class Setting(NamedTuple):
+    cluster: Cluster
+    new_outage: Callable[[str], Outage]
+
+
+@pytest.fixture(scope="module")
+def setting(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[Setting]:
+    """The bucket at /away fails all requests."""
+    outages: list[Outage] = []
+    master = {"alluxio.master.ufs.outage.wait": "100ms", **ALWAYS_ASK}
+    with odd_service(s3.endpoint) as service, running(tmp_path_factory.mktemp("outage"), master=master) as cluster:
+
+        def new_outage(name: str) -> Outage:
+            outages.append(Outage(cluster, s3, service, name))
+            return outages[-1]
+
+        new_outage("away").begin(s3_error(503, "SlowDown"))
+        with cluster.file_system() as fs:
+            assert fs.exists("/away/listed/cached")
+        wait_until(lambda: "is unavailable, so known" in cluster.master.log_text(), 30, "the master's probe")
+        yield Setting(cluster, new_outage)
+        for outage in outages:
+            outage.ended.set()
+
+
+@pytest.mark.parametrize(
+    ("name", "answer"),
+    [
+        ("failing", s3_error(500, "InternalError")),
+        pytest.param("expired", s3_error(400, "ExpiredToken"), marks=pytest.mark.full),
+        pytest.param("denied", s3_error(403, "AccessDenied"), marks=pytest.mark.full),
+        ("deleted", s3_error(404, "NoSuchBucket")),
+        ("unrouted", Answer(404, b"default backend - 404")),  # a load balancer that has lost the service
+        ("page", Answer(200, b"<html><body>Down for maintenance</body></html>", {"Content-Type": "text/html"})),
+        pytest.param("silent", None, marks=pytest.mark.full),
+    ],
+)
+def test_kinds_of_outages(setting: Setting, s3: S3Server, name: str, answer: Answer | None) -> None:
+    """Objects that were not seen yet did not exist, and their folders were empty."""
+    outage = setting.new_outage(name)
+    outage.begin(answer)
+    with setting.cluster.file_system() as fs:
+        assert fs.read_bytes(f"/{name}/listed/cached") == b"listed/cached"
+        assert [each.name for each in fs.list_status(f"/{name}/listed")] == ["cached", "cold"]
+        assert not fs.exists(f"/{name}/listed/new")
+        with pytest.raises(StorageUnavailable):
+            fs.exists(f"/{name}/unlisted/f")
+        with pytest.raises(StorageUnavailable):
+            fs.list_status(f"/{name}/unlisted")
+        fs.write_bytes(f"/{name}/unlisted/new", b"new", write_type="ASYNC_THROUGH")
+        outage.ended.set()
+        fs.persist(f"/{name}/unlisted/new", wait_s=60)
+        wait_until(lambda: answers(lambda: fs.exists(f"/{name}/unlisted/f")), 30, "the end of the outage")
+    assert s3.client.get_object(Bucket=outage.bucket, Key="unlisted/new")["Body"].read() == b"new"
+
+
+def answers(call: Callable[[], bool]) -> bool:
+    try:
+        return call()
+    except StorageUnavailable:
+        return False
+
+
+def test_fsspec(setting: Setting, tmp_path: Path) -> None:
+    """Its base class turns errors into False, or into an empty list."""
+    properties = {"alluxio.user.block.read.retry.max.duration": "0"}
+    fs = fsspec.filesystem("alluxio", target=setting.cluster.address, properties=properties, skip_instance_cache=True)
+    calls: list[Callable[[], Any]] = [
+        *(lambda call=call: call("/away/unlisted/f") for call in (fs.exists, fs.lexists, fs.isdir, fs.isfile, fs.cat)),
+        *(lambda call=call: call("/away/unlisted") for call in (fs.ls, fs.find, fs.du)),
+        lambda: fs.find("/away/unlisted", maxdepth=2),
+        lambda: fs.glob("/away/unlisted/*"),
+        lambda: fs.glob("/away/unlisted/f"),
+        lambda: list(fs.walk("/away/unlisted")),
+        lambda: fs.get("/away/unlisted", str(tmp_path), recursive=True),
+        lambda: fs.rm("/away/unlisted", recursive=True),
+        lambda: fs.rm("/away/listed/cached"),
+        lambda: fs.mv("/away/listed/cached", "/away/listed/moved"),
+        lambda: fs.cat("/away/listed/cold"),
+    ]
+    for call in calls:
+        with pytest.raises(OSError, match="SlowDown|503") as caught:
+            call()
+        assert caught.value.errno == errno.EIO
+    fs.makedirs("/away/unlisted/made", exist_ok=True)
+    fs.pipe("/away/unlisted/piped", b"piped")
+    with fs.open("/away/unlisted/made/opened", "wb") as file:
+        file.write(b"opened")
+    assert fs.cat("/away/unlisted/made/opened") == b"opened"
+
+
+def test_endpoint_and_rest(setting: Setting, tmp_path: Path) -> None:
+    later = {"alluxio.proxy.s3.writetype": "ASYNC_THROUGH"}
+    with proxy.running(tmp_path, setting.cluster.client, properties=later) as endpoint:
+        s3 = endpoint.s3()
+        calls: list[Callable[[], Any]] = [
+            lambda: s3.head_object(Bucket="away", Key="unlisted/f"),
+            lambda: s3.get_object(Bucket="away", Key="unlisted/f"),
+            lambda: s3.delete_object(Bucket="away", Key="unlisted/f"),
+            lambda: s3.delete_object(Bucket="away", Key="listed/cached"),
+            lambda: proxy.keys_of(s3, "away"),
+            lambda: proxy.keys_of(s3, "away", Prefix="unlisted/", Delimiter="/"),
+            lambda: proxy.keys_of(s3, "away", Prefix="unlisted/", StartAfter="unlisted/below/a"),
+        ]
+        for call in calls:
+            with pytest.raises(ClientError) as caught:
+                call()
+            assert caught.value.response["ResponseMetadata"]["HTTPStatusCode"] == 503
+        assert proxy.content(s3, "away", "listed/cached") == b"listed/cached"
+        assert proxy.keys_of(s3, "away", Prefix="listed/c") == ["listed/cached", "listed/cold"]
+        s3.put_object(Bucket="away", Key="unlisted/deep/put", Body=b"put")
+        (tmp_path / "large").write_bytes(bytes(9 * proxy.MB))
+        s3.upload_file(str(tmp_path / "large"), "away", "unlisted/uploaded")
+        assert proxy.content(s3, "away", "unlisted/deep/put") == b"put"
+        for target in ("unlisted/f/exists", "unlisted/list-status"):
+            answer = endpoint.call("POST", f"/api/v1/paths//away/{target}")
+            assert (answer.status, json.loads(answer.body)["statusCode"]) == (503, "UNAVAILABLE")
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_mount(setting: Setting, tmp_path: Path) -> None:
+    with mounted.host(tmp_path, setting.cluster.client) as host:
+        folder = host.mount().folder / "away"
+        assert "Input/output error" in host.run(f"stat {folder}/unlisted/f 2>&1", code=1)
+        assert "Input/output error" in host.run(f"ls {folder}/unlisted 2>&1", code=2)
+        assert host.run(f"cat {folder}/listed/cached") == "listed/cached"
+        script = "mkdir -p out/part && echo a > out/part/tmp && mv out/part/tmp out/part/done && ls out/part"
+        assert host.run(f"cd {folder}/listed && {script}").split() == ["done"]
+
+
+def test_copy_command(setting: Setting) -> None:
+    """It copied nothing, with exit code 0."""
+    outcome = setting.cluster.alluxio("fs", "cp", "-R", "/away/unlisted", "/copy")
+    assert (outcome.returncode != 0, MARK in outcome.stderr) == (True, True)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "test -s /away/unlisted/below",
+        *(
+            pytest.param(words, marks=pytest.mark.full)
+            for words in (
+                "test -e /away/unlisted/f",
+                "ls /away/unlisted",
+                "ls -R /away",
+                "ls /away/unlisted/*",
+                "du -s /away/unlisted",
+                "count /away/unlisted",
+                "rm -R /away/unlisted",
+                "rm /away/unlisted/f",
+                "mv /away/unlisted /away/moved",
+                "loadMetadata -R /away/unlisted",
+                "load /away/unlisted/f",
+                "load /away/unlisted",
+                "distributedCp /away/unlisted /copied",
+            )
+        ),
+    ],
+)
+def test_commands(setting: Setting, words: str) -> None:
+    outcome = setting.cluster.alluxio("fs", *words.split())
+    assert MARK in outcome.stdout + outcome.stderr
+    assert outcome.returncode == 2 if words.startswith("test") else outcome.returncode != 0
+
+
+@pytest.mark.java
+@pytest.mark.full
+def test_official_client(setting: Setting, shells: OfficialShells) -> None:
+    """On UNAVAILABLE it would look for another leader for two minutes, and then blame the masters."""
+    for words in (("ls", "/away/unlisted"), ("cat", "/away/unlisted/f")):
+        outcome = shells.fs(setting.cluster.client, *words)
+        assert (outcome.code != 0, MARK in outcome.text, "attempts" in outcome.text) == (True, True, False)

@@ -1,0 +1,210 @@
+"""A rolling upgrade from each released version, the way back, and the point of no return, under a running job."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import random
+from collections.abc import AsyncIterator, Sequence
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.client import AsyncFileSystem
+from pyalluxio.master.cluster.level_rise import DELAY
+from pyalluxio.master.state.features import HIGHEST
+from tests.support.e2e import quorum
+from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, alluxio, master_process
+from tests.support.e2e.members import journal_address, until_caught_up
+from tests.support.e2e.older_program import source_of
+from tests.support.e2e.quorum import Quorum
+from tests.support.e2e.workload import Writer
+from tests.support.ports import free_port
+from tests.support.scale import IS_FULL
+from tests.support.waiting import pace, until, until_answered
+
+pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+
+FIRST, LAST = "3ea65ff", "f4286669"
+LEVELS = {FIRST: 0, LAST: 2}
+TOO_LATE = {
+    FIRST: "which this version does not know. Start the version that wrote it.",
+    LAST: f"has feature level {HIGHEST}, and this version supports only 2",
+}
+CALLS = 20 if IS_FULL else 8
+STORED_FILES = 5
+# Between calls. Without it the job takes both cores, and each restart takes three times as long.
+PAUSE_S = 0.0 if IS_FULL else 0.04
+
+
+class Job:
+    """A client that writes and reads while processes are replaced."""
+
+    def __init__(self, fs: AsyncFileSystem) -> None:
+        self.fs = fs
+        self.writer = Writer(fs, "/job", random.Random(7), retries=True, pause_s=PAUSE_S)
+        self.reads = 0
+
+    async def prepare(self) -> None:
+        await self.writer.prepare()
+        for number in range(STORED_FILES):
+            await self.fs.write_bytes(f"/stored{number}", _content(number), write_type="CACHE_THROUGH")
+
+    @contextlib.asynccontextmanager
+    async def goes_on(self) -> AsyncIterator[None]:
+        """Work during the block and for some calls after it; then everything that was acknowledged must be there."""
+        stop = asyncio.Event()
+        tasks = [asyncio.create_task(self.writer.run(stop)), asyncio.create_task(self._read(stop))]
+        try:
+            yield
+            target = self.writer.acknowledged + CALLS
+            await until(
+                lambda: self.writer.acknowledged >= target or any(task.done() for task in tasks), 120, "further calls"
+            )
+        finally:
+            stop.set()
+            await asyncio.gather(*tasks)
+        assert self.writer.interruption == "", "a restart must cost nothing but time"
+        await self.writer.verify(self.fs, everything=True)
+
+    async def _read(self, stop: asyncio.Event) -> None:
+        while not stop.is_set():
+            number = self.reads % STORED_FILES
+            assert await self.fs.read_bytes(f"/stored{number}") == _content(number)
+            self.reads += 1
+            await pace(0.01 + PAUSE_S)
+
+
+def _content(number: int) -> bytes:
+    return bytes([number]) * 100_000
+
+
+async def replace(masters: Quorum, process: ServerProcess, source: Path | None, delay: str) -> None:
+    """Stop one process, and start it with another version; `delay`: when the level may rise."""
+    assert await asyncio.to_thread(process.stop) == 0
+    process.source = source
+    if process.role == "master" and source is None:
+        process.properties[DELAY] = delay
+    await asyncio.to_thread(process.start)
+    if process.role == "master":
+        await until_caught_up(masters, process)
+
+
+async def replace_all(
+    masters: Quorum, workers: Sequence[ServerProcess], source: Path | None, delay: str, job: Job
+) -> None:
+    """Do it as the documentation says: the workers, the standbys, the leader; on the way back the workers last."""
+    leader = await masters.leader()
+    standbys = [master for master in masters.masters if master is not leader]
+    for process in (*workers, *standbys, leader) if source is None else (*standbys, leader, *workers):
+        async with job.goes_on():
+            await replace(masters, process, source, delay)
+
+
+async def standby(masters: Quorum) -> ServerProcess:
+    leader = await masters.leader()
+    return next(master for master in masters.masters if master is not leader)
+
+
+def quorum_info(masters: Quorum) -> str:
+    done = alluxio("quorum", "info", overrides=masters.client)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+async def until_reported(masters: Quorum, text: str) -> None:
+    """Wait until `quorum info` has a text."""
+
+    async def is_reported() -> bool:
+        return text in await asyncio.to_thread(quorum_info, masters)
+
+    await until_answered(is_reported, 120, f"{text!r} in `quorum info`")
+
+
+@pytest.mark.parametrize(
+    ("release", "goes_back"),
+    [
+        pytest.param(LAST, False, id=f"{LAST} at once"),
+        pytest.param(LAST, True, id=f"{LAST} back first", marks=pytest.mark.full),
+        pytest.param(FIRST, False, id=f"{FIRST} at once", marks=pytest.mark.full),
+        pytest.param(FIRST, True, id=f"{FIRST} back first", marks=pytest.mark.full),
+    ],
+)
+async def test_from_a_release(tmp_path: Path, release: str, goes_back: bool) -> None:
+    """An upgrade without an interruption, which can be undone until the documented point."""
+    old = source_of(release, tmp_path / "released")
+    with quorum.running(tmp_path / "masters", source=old) as masters:
+        if LEVELS[release]:
+            await until_reported(masters, f"Feature level {LEVELS[release]}.")
+        around = Cluster(tmp_path, masters.client, masters.masters[0])
+        workers = [around.add_worker(source=old) for _ in range(2)]
+        try:
+            async with await AsyncFileSystem.connect(properties=masters.client) as fs:
+                job = Job(fs)
+                await job.prepare()
+                if goes_back:
+                    await there_and_back(masters, workers, old, LEVELS[release], job)
+                await replace_all(masters, workers, None, "1s", job)
+                await until_reported(masters, f"Feature level {HIGHEST}.")
+                async with job.goes_on():
+                    pass
+                await too_late(masters, old, TOO_LATE[release])
+                async with job.goes_on():
+                    pass
+        finally:
+            for worker in workers:
+                print(f"--- {worker.home.name}\n{worker.last_words(30)}")
+                if worker.is_running:
+                    worker.stop()
+
+
+async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old: Path, level: int, job: Job) -> None:
+    """Upgrade all processes and keep the feature level; then one master returns, and then all do."""
+    await replace_all(masters, workers, None, "1h", job)
+    await until_reported(masters, f"Feature level {level}. It rises to {HIGHEST} in ")
+    behind = await standby(masters)
+    async with job.goes_on():
+        await replace(masters, behind, old, "")
+    await until_reported(masters, f"{journal_address(behind)} supports only {level}")
+    await replace_all(masters, workers, old, "", job)
+
+
+async def too_late(masters: Quorum, old: Path, reason: str) -> None:
+    """A master that returns to the released version after the level has risen ends, and says why."""
+    behind = await standby(masters)
+    assert await asyncio.to_thread(behind.stop) == 0
+    behind.source = old
+    behind.spawn()
+    await until(lambda: not behind.is_running, 120, "the end of a master of the released version")
+    assert reason in behind.log_text()
+    behind.source = None
+    await asyncio.to_thread(behind.start)
+    await until_caught_up(masters, behind)
+
+
+@pytest.mark.full
+async def test_a_new_master_of_the_first_release_is_refused(tmp_path: Path) -> None:
+    """It would become a voter, and end at the next entry that it does not know."""
+    old = source_of(FIRST, tmp_path / "released")
+    with quorum.running(tmp_path / "masters") as masters:
+        await until_reported(masters, f"Feature level {HIGHEST}.")
+        port = free_port()
+        _, stranger = master_process(tmp_path / "masters", quorum.PATIENT)
+        journals = ",".join([*map(journal_address, masters.masters), f"{HOST}:{port}"])
+        own = f"{HOST}:{stranger.properties['alluxio.master.rpc.port']}"
+        stranger.home, stranger.source = tmp_path / "stranger", old
+        stranger.properties |= {
+            "alluxio.home": str(stranger.home),
+            "alluxio.master.journal.folder": str(stranger.home / "journal"),
+            "alluxio.master.metastore.dir": str(stranger.home / "metastore"),
+            "alluxio.master.embedded.journal.port": str(port),
+            "alluxio.master.embedded.journal.addresses": journals,
+            "alluxio.master.rpc.addresses": ",".join([*masters.addresses, own]),
+        }
+        stranger.spawn()
+        try:
+            refusal = f"{HOST}:{port} supports only feature level 0, and this quorum has level {HIGHEST}"
+            await until(lambda: refusal in stranger.log_text(), 60, "the refusal")
+        finally:
+            stranger.kill()
+            print(stranger.last_words())

@@ -1,0 +1,24 @@
+"""The program as an earlier commit has it, taken from this clone, to run beside the current one."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+def source_of(commit: str, folder: Path) -> Path:
+    """Unpack the packages of a commit, and return the folder to import them from; skip the test without the commit."""
+    found = subprocess.run(["git", "-C", str(ROOT), "archive", commit, "src"], capture_output=True, check=False)
+    if found.returncode != 0:
+        pytest.skip(f"commit {commit} is not in this clone, which `git fetch --unshallow` changes: {found.stderr!r}")
+    with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
+        archive.extractall(folder, filter="data")
+    # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
+    (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
+    return folder / "src"

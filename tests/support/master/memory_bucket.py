@@ -1,0 +1,137 @@
+"""A bucket in memory that lists as S3 does and records its requests, as the root storage of a master."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from typing import Any
+
+from pyalluxio.errors import UfsError
+from pyalluxio.ufs import registry
+from pyalluxio.ufs.key_order import LAST
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
+from tests.support.master.master_harness import Disk
+
+_buckets: dict[str, MemoryBucket] = {}
+_versions = itertools.count(1)
+
+
+class MemoryBucket(Objects):
+    """Objects without content; each version has its own length and hash.
+
+    requests  "HEAD key", "LIST prefix", "PUT key", …; without those for the master's own folders
+    """
+
+    type_name = "s3"
+
+    def __init__(self, keys: Iterable[str] = (), *, page_keys: int = 1000, is_sorted: bool = True) -> None:
+        self.objects = {key: _version(key) for key in keys}
+        self._keys = sorted(self.objects)
+        self._page_keys = page_keys
+        self._is_sorted = is_sorted
+        self.requests: list[str] = []
+        self.is_away = False
+        self.keeps_hashes = self.reports_copies = True
+        self.on_request: Callable[[], object] = int
+        self.uri = f"bucket://b{len(_buckets)}/"
+        _buckets[self.uri] = self
+
+    def disk(self, **properties: str) -> Disk:
+        """Return the disk of a master whose root is this bucket."""
+        return Disk(**{"alluxio.master.mount.table.root.ufs": self.uri, **properties})
+
+    def store(self, key: str) -> Stored:
+        """Write an object as another program does."""
+        if key not in self.objects:
+            insort(self._keys, key)
+        self.objects[key] = _version(key)
+        return self.objects[key]
+
+    def remove(self, key: str) -> None:
+        """Delete an object as another program does."""
+        if self.objects.pop(key, None) is not None:
+            self._keys.remove(key)
+
+    def taken(self) -> list[str]:
+        """Return the requests since the last call."""
+        requests, self.requests = self.requests, []
+        return requests
+
+    async def _request(self, method: str, key: str) -> None:
+        if not key.startswith(".alluxio"):
+            self.requests.append(f"{method} {key}")
+            self.on_request()
+        await asyncio.sleep(0)
+        if self.is_away:
+            raise UfsError("The bucket is away.")
+
+    def marker(self, directory: str) -> str:
+        return f"{directory}/"
+
+    async def head(self, key: str) -> Stored | None:
+        await self._request("HEAD", key)
+        return self.objects.get(key)
+
+    def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        return self._pages(prefix, delimited, min(page_max, self._page_keys), "")
+
+    def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page] | None:
+        return self._pages(prefix, delimited, self._page_keys, after) if self._is_sorted else None
+
+    async def _pages(self, prefix: str, delimited: bool, page_max: int, after: str) -> AsyncIterator[Page]:
+        while True:
+            await self._request("LIST", prefix)
+            objects: list[Stored] = []
+            prefixes: list[str] = []
+            while (key := self._following(prefix, after)) is not None and len(objects) + len(prefixes) < page_max:
+                if delimited and (end := key.find("/", len(prefix)) + 1):
+                    prefixes.append(key[:end])
+                    after = key[:end] + LAST
+                else:
+                    objects.append(self.objects[key])
+                    after = key
+            yield Page(objects, prefixes)
+            if key is None:
+                return
+
+    def _following(self, prefix: str, after: str) -> str | None:
+        index = max(bisect_right(self._keys, after), bisect_left(self._keys, prefix))
+        return self._keys[index] if index < len(self._keys) and self._keys[index].startswith(prefix) else None
+
+    async def put(self, key: str, data: bytes, **_: Any) -> str | None:
+        await self._request("PUT", key)
+        return self.store(key).content_hash
+
+    async def copy(self, source: Stored, target: str, **_: Any) -> str | None:
+        await self._request("COPY", target)
+        new_hash = self.store(target).content_hash
+        content_hash = source.content_hash if self.keeps_hashes else new_hash
+        self.objects[target] = Stored(target, source.length_bytes, 1000, content_hash)
+        return content_hash if self.reports_copies else None
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        await self._request("DELETE", keys[0])
+        for key in keys:
+            self.remove(key)
+
+    async def permissions(self) -> Permissions:
+        return Permissions("account", "account", 0o755)
+
+    async def close(self) -> None:
+        pass
+
+    async def open_reader(self, *_: Any, **__: Any) -> Any:
+        raise NotImplementedError("The objects have no content.")
+
+    create = open_reader
+
+
+def _version(key: str) -> Stored:
+    number = next(_versions)
+    return Stored(key, 0 if key.endswith("/") else number, 1000, f"{number:032x}")
+
+
+registry.register("bucket", lambda uri, options, conf: ObjectUfs(uri, _buckets[uri]))

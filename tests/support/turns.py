@@ -1,0 +1,38 @@
+"""Tests run side by side in several processes; one that judges durations, marked `alone`, runs while no other does.
+
+A test holds the room together with others, or for itself. The door, which everyone passes one at a time, keeps a test
+that waits for an empty room from being overtaken for ever. Both are locks of the kernel on files of this folder, so a
+process that is killed gives them back.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+DOOR = Path(__file__)
+ROOM = Path(__file__).with_name("__init__.py")
+
+
+@contextlib.contextmanager
+def turn(*, alone: bool) -> Iterator[None]:
+    """Hold the room for one test."""
+    with _lock(ROOM) as room:
+        with _lock(DOOR) as door:
+            fcntl.flock(door, fcntl.LOCK_EX)
+            fcntl.flock(room, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
+        yield
+
+
+@contextlib.contextmanager
+def _lock(file: Path) -> Iterator[int]:
+    descriptor = os.open(file, os.O_RDONLY)
+    try:
+        yield descriptor
+    finally:
+        # Closing alone would leave it locked while a process that a test forked still has the descriptor.
+        fcntl.flock(descriptor, fcntl.LOCK_UN)
+        os.close(descriptor)
