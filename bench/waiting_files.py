@@ -33,7 +33,7 @@ sys.path.insert(0, str(ROOT))
 
 from tests.support.master.block_master_fakes import block_list, first_message, net_address, stream_of  # noqa: E402
 from tests.support.master.master_harness import OWNER, Disk, Harness  # noqa: E402
-from tests.unit.worker.test_pin_list import Blocks  # noqa: E402
+from tests.support.worker.pinned_blocks import Blocks  # noqa: E402
 
 from pyalluxio.cli.cluster.process_run import GC_THRESHOLD  # noqa: E402
 from pyalluxio.ids import block_id, container_id  # noqa: E402

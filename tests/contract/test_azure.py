@@ -12,10 +12,9 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 import pytest
-from tests.contract import test_ufs
-from tests.contract.test_ufs import put
 from tests.support.slow_line import slow_line
 from tests.support.storage.azure_server import HOST, KEY, AzureServer
+from tests.support.storage.contract import UfsContract, put
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
 from tests.support.waiting import pace
@@ -36,7 +35,7 @@ OK = 200
 pytestmark = pytest.mark.azure
 
 
-class TestAzureUfs(test_ufs.UfsContract):
+class TestAzureUfs(UfsContract):
     refuses = "\n"
     has_modes = False
     knows_space = False

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 
 import pytest
-from tests.contract import test_ufs
+from tests.support.storage.contract import UfsContract
 from tests.support.storage.gcs_account import write_account
 from tests.support.storage.gcs_server import GcsServer, gcs_server
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
@@ -31,7 +31,7 @@ def options(gcs: GcsServer, tmp_path: Path) -> dict[str, str]:
     return {"fs.gcs.credential.path": str(account), "fs.gs.storage.root.url": gcs.endpoint}
 
 
-class TestFakeGcsUfs(test_ufs.UfsContract):
+class TestFakeGcsUfs(UfsContract):
     refuses = "\n"
     has_parts = False  # github.com/fsouza/fake-gcs-server, issue 852; tests/contract/test_gcs.py uploads in parts
     has_modes = False

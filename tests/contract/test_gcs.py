@@ -8,19 +8,17 @@ from __future__ import annotations
 import base64
 import functools
 import hashlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
-from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
+from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 import pytest
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.credentials import Credentials
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
-from tests.contract import test_ufs
+from tests.support.storage.contract import UfsContract, put
 from tests.support.storage.gcs_account import rsa_key, write_account
+from tests.support.storage.google import google
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
@@ -36,36 +34,7 @@ from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
 from pyalluxio.wire.blocks.checksums import crc32c
 
-NO_GENERATION = "x-goog-if-generation-match"
-
-
-@pytest.fixture(scope="module")
-def google(s3: S3Server) -> Iterator[OddService]:
-    def translated(request: Request) -> Answer:
-        assert request.headers.get("authorization", "Bearer ").startswith("Bearer ")
-        assert "authorization" in request.headers or "X-Goog-Signature" in request.query
-        headers = {name.replace("x-goog-", "x-amz-"): text for name, text in request.headers.items()}
-        if request.headers.get(NO_GENERATION) == "0":
-            headers["if-none-match"] = "*"
-        elif NO_GENERATION in request.headers:
-            headers["if-match"] = request.headers[NO_GENERATION]
-        for name in ("authorization", "host"):
-            headers.pop(name, None)
-        _, mark, query = request.target.partition("?")
-        target = quote(unquote(request.path)) + mark + query  # obstore escapes more than moto expects
-        signed = AWSRequest(request.method, s3.endpoint + target, headers, request.body)
-        S3SigV4Auth(Credentials(KEY_ID, SECRET), "s3", "us-east-1").add_auth(signed)
-        headers = {name.lower(): text for name, text in signed.headers.items()}
-        answer = service.forwarded(
-            replace(request, target=target, headers={**headers, "host": urlsplit(s3.endpoint).netloc})
-        )
-        # The ETag stands in for the generation.
-        etag = next((text for name, text in answer.headers.items() if name.lower() == "etag"), "")
-        return replace(answer, headers={**answer.headers, "x-goog-generation": etag})
-
-    with odd_service(s3.endpoint) as service:
-        service.serve(lambda _: True, translated)
-        yield service
+__all__ = ["google"]
 
 
 @pytest.fixture
@@ -110,13 +79,13 @@ async def test_a_damaged_upload_is_noticed(s3: S3Server, google: OddService, tmp
         await store.write(f"{root}/small", b"data", condition=ABSENT)
         assert await store.read(f"{root}/small", 0, 9) == b"data"
         with pytest.raises(UfsError, match="does not have the checksum"):
-            await test_ufs.put(store, f"{root}/large", large)
-        await test_ufs.put(store, f"{root}/large", large)
+            await put(store, f"{root}/large", large)
+        await put(store, f"{root}/large", large)
         assert not reported
 
 
 @pytest.mark.full
-class TestGcsUfs(test_ufs.UfsContract):
+class TestGcsUfs(UfsContract):
     refuses = "\n"
     has_modes = False
     knows_space = False
@@ -192,7 +161,7 @@ async def test_keys_for_the_s3_interface(s3: S3Server) -> None:
     keys = {"fs.gcs.accessKeyId": KEY_ID, "fs.gcs.secretAccessKey": SECRET, "fs.gs.storage.root.url": s3.endpoint}
     store = ufs.open(f"gs://{bucket}", keys)
     await store.make_directory(f"gs://{bucket}/a")
-    await test_ufs.put(store, f"gs://{bucket}/a/f", b"x")
+    await put(store, f"gs://{bucket}/a/f", b"x")
     assert s3.keys(bucket) == ["a/", "a/f"]
     await store.close()
 

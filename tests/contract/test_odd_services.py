@@ -12,8 +12,9 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 import pytest
-from tests.contract import test_ufs
 from tests.support.slow_line import slow_line
+from tests.support.storage.contract import S3Contract
+from tests.support.storage.odd_buckets import options, put
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error, slowly
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import until
@@ -43,12 +44,6 @@ def odd(s3: S3Server) -> Iterator[OddService]:
         yield service
 
 
-def options(s3: S3Server, odd: OddService, **more: str) -> dict[str, str]:
-    """Return what a mount of the odd service needs: complete credentials, and an address on this machine."""
-    own = {f"alluxio.underfs.s3.{name.replace('_', '.')}": text for name, text in more.items()}
-    return {**s3.options, "alluxio.underfs.s3.endpoint": odd.endpoint, **own}
-
-
 @pytest.fixture
 async def store(bucket: str, s3: S3Server, odd: OddService) -> AsyncIterator[Ufs]:
     store = ufs.open(f"s3://{bucket}", options(s3, odd))
@@ -67,12 +62,6 @@ async def opened(bucket: str, s3: S3Server, odd: OddService, service: Service) -
         await store.close()
 
 
-async def put(store: Ufs, path: str, data: bytes) -> str | None:
-    writer = await store.create(path)
-    await writer.write(data)
-    return await writer.close()
-
-
 def copies_a_part(request: Request) -> bool:
     return "partNumber" in request.query and "x-amz-copy-source" in request.headers
 
@@ -82,7 +71,7 @@ def copies_a_whole(request: Request) -> bool:
 
 
 @pytest.mark.full
-class TestPoorS3Ufs(test_ufs.TestS3Ufs):
+class TestPoorS3Ufs(S3Contract):
     """All rules hold with the least that a service may know: no conditions, no copies of parts, no bulk deletes."""
 
     @pytest.fixture

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 from botocore.credentials import RefreshableCredentials
-from tests.contract.test_odd_services import put
+from tests.support.storage.odd_buckets import put
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
 from tests.support.waiting import pace

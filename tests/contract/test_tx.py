@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 from tests.support.master.dict_store import DictStore
+from tests.support.master.inodes import inode
 
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobState, LoadJobEntry, TokenEntry, TtlAction, UfsMode
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.state.acl import Acl
-from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
 from pyalluxio.master.state.tx import (
     BLOCKS,
@@ -55,22 +55,6 @@ def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Store]:
         store = LmdbStore(tmp_path / "state", map_size_bytes=1 << 28, cached_inodes_max=3)
         yield store
         store.close()
-
-
-def inode(inode_id: int = 7, **changes: Any) -> Inode:
-    values: dict[str, Any] = {
-        "id": inode_id,
-        "parent_id": 0,
-        "name": f"n{inode_id}",
-        "is_directory": False,
-        "creation_time_ms": 1,
-        "last_modified_ms": 2,
-        "last_accessed_ms": 3,
-        "acl": Acl("ann", "staff", 0o640),
-        "persistence_state": "NOT_PERSISTED",
-        **changes,
-    }
-    return Inode(**values)
 
 
 FULL_FILE = inode(

@@ -15,19 +15,10 @@ from pyalluxio.wire.auth.callers import NODE_NAME
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused
 from tests.support.certificates import Authority
-from tests.unit.test_chart import EVERYTHING, LEAST
+from tests.support.chart import LEAST, SECURE_CSI, WITH_CSI
 
 pytestmark = [pytest.mark.gate, helm.needs("helm")]
 
-WITH_CSI = {**LEAST, "csi": {"enabled": True}}
-SECURE_CSI = helm.merged(
-    EVERYTHING,
-    {
-        "fullnameOverride": "alluxio",
-        "secure": {"enabled": True},
-        "csi": {"enabled": True, "driverName": "cache.example.com", "kubeletDir": "/data/kubelet/"},
-    },
-)
 OWNERS = {"controller": "Deployment", "node": "DaemonSet", "mounter": "DaemonSet"}
 
 

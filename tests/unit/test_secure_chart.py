@@ -18,7 +18,7 @@ from pyalluxio.wire.auth.callers import NODE_NAME
 from tests.peer import helm
 from tests.peer.helm import Manifest, Refused
 from tests.support.certificates import Authority
-from tests.unit.test_chart import LEAST, configuration, pod_specs
+from tests.support.chart import LEAST, configuration, pod_specs
 
 pytestmark = [pytest.mark.gate, helm.needs("helm")]
 

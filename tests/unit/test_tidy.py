@@ -254,6 +254,17 @@ def test_tests_that_run_alone_have_files_of_their_own() -> None:
     assert [label(file) for file in source_files() if mark in file.read_text()] == []
 
 
+def test_no_test_file_is_imported() -> None:
+    """It could not be changed or deleted by itself. What tests share belongs in tests/support."""
+    found = [
+        f"{name}:{node.lineno}"
+        for name, tree in trees([file for file in source_files() if ROOT / "src" not in file.parents])
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Import | ast.ImportFrom) and re.search(r" tests\b.*\btest_", ast.unparse(node))
+    ]
+    assert not found
+
+
 def test_no_error_is_swallowed() -> None:
     """`except Exception: pass` turns a bug into `it is slow`."""
     broad = {"Exception", "BaseException"}

@@ -26,19 +26,16 @@ from pyalluxio.wire.server.http2.messages import prefix
 from pyalluxio.wire.server.server import Server
 from tests.support.scale import rounds
 from tests.support.waiting import until
+from tests.support.wire.budget import held
+from tests.support.wire.direct_links import greeting
 from tests.support.wire.http2_client import framed
+from tests.support.wire.http2_pair import Pair
+from tests.support.wire.http2_server import READ, WRITE, Peer, on_uvloop, served
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers
-from tests.wire.test_direct_calls import greeting
-from tests.wire.test_http2_connection import Pair
-from tests.wire.test_http2_engine import READ, WRITE, Peer, on_uvloop, served
 
 MB = 1 << 20
 GET_STATUS = method(FILE_SERVICE, "GetStatus")
 UNAVAILABLE = str(int(Status.UNAVAILABLE))
-
-
-def held(budget: Budget) -> tuple[int, int, int, int]:
-    return budget.small_bytes, budget.large_bytes, budget.reply_bytes, len(budget.accounts)
 
 
 @pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_SEEDS", 3, 100)))

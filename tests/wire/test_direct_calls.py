@@ -25,7 +25,7 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.obs.request_id import Named, current_request
-from pyalluxio.wire.auth.sasl import Identity, Impersonation, build_plain, parse_plain
+from pyalluxio.wire.auth.sasl import Identity, Impersonation, parse_plain
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import sasl_pb2
@@ -38,9 +38,9 @@ from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.sasl_service import Authenticator
 from pyalluxio.wire.server.server import Server
 from tests.support.waiting import until
+from tests.support.wire.direct_links import EXISTS, GET_STATUS, greeting, linked, links_of, use_often
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
 
-GET_STATUS, EXISTS = method(FILE_SERVICE, "GetStatus"), method(FILE_SERVICE, "Exists")
 HANG = pb.ExistsPRequest(path="/hang")
 
 
@@ -58,26 +58,6 @@ def times() -> CallTimes:
 async def server(start_server: Callable[..., Any], files: Files, times: CallTimes) -> Any:
     rules = Authenticator(impersonation=Impersonation.of({"hive": {"bob"}}, {}))
     return await start_server(all_handlers(files), authenticator=rules, times=times, direct_port=0)
-
-
-def links_of(server: Server) -> list[Any]:
-    assert server.direct is not None
-    return list(server.direct.links)
-
-
-async def use_often(channel: Channel) -> None:
-    """Make enough calls for a link, and wait for the attempt to open it."""
-    await channel.connect()
-    for _ in range(direct_link.CALLS_BEFORE_LINK):
-        await channel.unary(GET_STATUS, status_request("/a"), 30)
-    await until(lambda: not any(task.get_name() == "direct-link" for task in asyncio.all_tasks()))
-
-
-async def linked(channel: Channel) -> Channel:
-    """Return a channel that has a link, and can no longer make calls by gRPC."""
-    await use_often(channel)
-    channel._stub = None  # type: ignore[assignment, method-assign]
-    return channel
 
 
 @pytest.fixture
@@ -358,14 +338,6 @@ async def test_calls_use_grpc(server: Server, monkeypatch: pytest.MonkeyPatch, w
     await use_often(channel)
     await until(lambda: not links_of(server))
     await channel.close()
-
-
-def greeting(secret: bytes, channel_id: str) -> bytes:
-    """Return the greeting of a client that claims to be the superuser."""
-    message = sasl_pb2.SaslMessage(
-        authenticationScheme=sasl_pb2.SIMPLE, message=build_plain("root"), clientId=channel_id, directSecret=secret
-    )
-    return frame(0, call_frames.GREETING, message.SerializeToString())
 
 
 async def test_a_link_has_the_user_of_its_login(server: Server, channel: Channel) -> None:

@@ -25,11 +25,11 @@ from pyalluxio.wire.server.handlers import Call, handlers_of
 from pyalluxio.wire.server.server import Server
 from tests.support.certificates import Authority
 from tests.support.waiting import until
+from tests.support.wire.budget import held
+from tests.support.wire.direct_links import GET_STATUS, greeting, linked, links_of, use_often
+from tests.support.wire.handshakes import UNFINISHED_HELLO, stall
+from tests.support.wire.tls import HOST, tls_of
 from tests.wire.conftest import FILE_SERVICE, status_request
-from tests.wire.test_budget import held
-from tests.wire.test_direct_calls import GET_STATUS, greeting, linked, links_of, use_often
-from tests.wire.test_http2_tls import UNFINISHED_HELLO, stall
-from tests.wire.test_tls import HOST, tls_of
 
 
 class Certificates:

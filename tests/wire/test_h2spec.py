@@ -19,8 +19,8 @@ from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.wire.server.http2 import headers
 from pyalluxio.wire.server.server import Server
 from tests.support.certificates import Authority
+from tests.support.wire.tls import HOST, tls_of
 from tests.wire.conftest import WORKER_SERVICE
-from tests.wire.test_tls import HOST, tls_of
 
 H2SPEC = shutil.which("h2spec", path=Path(__file__).resolve().parents[2] / ".peer/h2spec/bin") or shutil.which("h2spec")
 pytestmark = [

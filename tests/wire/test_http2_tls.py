@@ -7,7 +7,7 @@ import os
 import random
 import ssl
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -31,15 +31,14 @@ from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
 from tests.support.certificates import Authority
 from tests.support.scale import rounds
 from tests.support.waiting import until
+from tests.support.wire.budget import held
+from tests.support.wire.handshakes import UNFINISHED_HELLO, stall
 from tests.support.wire.http2_client import framed
+from tests.support.wire.http2_server import MB, READ, WRITE, ask_a_few_times, on_uvloop, served
+from tests.support.wire.tls import GET_STATUS, HOST, ask, tls_of
 from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
-from tests.wire.test_budget import held
-from tests.wire.test_http2_engine import MB, READ, WRITE, ask_a_few_times, on_uvloop, served
-from tests.wire.test_tls import GET_STATUS, HOST, ask, tls_of
 
 VERSION = method(version_service.SERVICE, "getServiceVersion")
-# The beginning of a ClientHello of 128 kB.
-UNFINISHED_HELLO = b"\x16\x03\x01\x00\x06\x01" + (128 << 10).to_bytes(3) + b"\x03\x03"
 
 
 @pytest.fixture
@@ -55,21 +54,6 @@ async def master(tls: Tls, **options: Any) -> AsyncIterator[Server]:
         yield server
     finally:
         await server.stop(0.1)
-
-
-async def stall(port: int, sent: bytes) -> asyncio.Task[None]:
-    """Connect and send some bytes; return a task that ends when the server disconnects."""
-    reader, writer = await asyncio.open_connection(HOST, port)
-    writer.write(sent)
-
-    async def wait() -> None:
-        try:
-            with suppress(ConnectionError):
-                await reader.read()
-        finally:
-            writer.transport.abort()
-
-    return asyncio.create_task(wait())
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["1.2", "1.3"])

@@ -15,8 +15,8 @@ from pyalluxio.journal.transport.direct import links
 from pyalluxio.wire.links import call_frames
 from pyalluxio.wire.links.link_frames import Frame, FrameReader, Framing
 from pyalluxio.worker.serving import link
+from tests.support.wire.framings import FRAMINGS
 
-FRAMINGS = {"direct calls": call_frames.FRAMING, "journal": links.FRAMING, "serving process": link.FRAMING}
 FRAMES = st.tuples(st.integers(0, call_frames.NUMBER_MAX), st.integers(0, 255), st.binary(), st.binary())
 
 

@@ -18,7 +18,7 @@ import pytest
 from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.listener import Listener, Slot
 from tests.support.waiting import until
-from tests.wire.test_http2_engine import WRITE, on_uvloop, served
+from tests.support.wire.http2_server import WRITE, on_uvloop, served
 
 
 class Echo(asyncio.Protocol):

@@ -40,11 +40,11 @@ from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.server import Server
 from tests.support.mutation import mutants
 from tests.support.waiting import until
+from tests.support.wire.budget import held
+from tests.support.wire.direct_links import greeting
+from tests.support.wire.framings import FRAMINGS
 from tests.support.wire.http2_client import Client, framed
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE, Files, all_handlers, status_request
-from tests.wire.test_budget import held
-from tests.wire.test_direct_calls import greeting
-from tests.wire.test_link_frames import FRAMINGS
 
 MB = 1 << 20
 GET_STATUS = method(FILE_SERVICE, "GetStatus")

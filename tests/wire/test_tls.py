@@ -14,22 +14,14 @@ from pyalluxio.errors import ConfigurationError, TlsRefused, Unavailable
 from pyalluxio.wire.auth.tls import CA, CERTIFICATE, ENABLED, KEY, Tls, covers
 from pyalluxio.wire.auth.tls import Files as FilesOfTls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
-from pyalluxio.wire.methods import method
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.server import ASYNCIO, GRPCIO, Server
-from tests.support import certificates
 from tests.support.certificates import Authority
 from tests.support.configuration import conf_of
 from tests.support.ports import free_port
 from tests.support.waiting import until_answered
-from tests.wire.conftest import FILE_SERVICE, Files, all_handlers, status_request
-
-GET_STATUS = method(FILE_SERVICE, "GetStatus")
-HOST = "127.0.0.1"
-
-
-def tls_of(files: certificates.Files, authority: Path | None = None, *, mutual: bool = False) -> Tls:
-    return Tls(str(authority or files.authority), str(files.certificate), str(files.key), mutual)
+from tests.support.wire.tls import GET_STATUS, HOST, ask, tls_of
+from tests.wire.conftest import Files, all_handlers, status_request
 
 
 @pytest.fixture
@@ -45,16 +37,6 @@ async def served(tls: Tls | None, engine: str = ASYNCIO, port: int = 0) -> Async
         yield f"{HOST}:{server.port}"
     finally:
         await server.stop(0.1)
-
-
-async def ask(address: str, tls: Tls | None) -> str:
-    """Return the user whom the server takes the caller for."""
-    channel = Channel(address, ChannelOptions(user="alice", tls=tls))
-    try:
-        answer = await channel.unary(GET_STATUS, status_request("/a"), 10)
-        return str(answer.fileInfo.owner)
-    finally:
-        await channel.close()
 
 
 @pytest.mark.parametrize("mutual", [False, True], ids=["server", "mutual"])

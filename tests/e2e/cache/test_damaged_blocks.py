@@ -21,7 +21,7 @@ from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.storage.odd_service import Answer, Matches, Request, odd_service
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
-from tests.unit.worker.test_checksums import flip
+from tests.support.worker.damage import flip
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 

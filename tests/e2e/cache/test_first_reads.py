@@ -18,8 +18,8 @@ from pyalluxio.wire.blocks.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MA
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest
 from pyalluxio.wire.methods import method
-from tests.e2e.storage.test_bucket_requests import Front
 from tests.support.e2e import cluster, mounted, proxy
+from tests.support.e2e.bucket_front import Front
 from tests.support.scale import sample
 from tests.support.storage.odd_service import Answer, Request, odd_service
 from tests.support.storage.s3_server import s3_server

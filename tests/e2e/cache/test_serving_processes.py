@@ -29,7 +29,9 @@ from tests.support.e2e import cluster
 from tests.support.e2e.cluster import HOST, PROCESSES, Cluster, ServerProcess
 from tests.support.e2e.large_buffers import LargeBuffers, needs_compiler
 from tests.support.e2e.worker_processes import (
+    DIRECT_CALLS,
     FIRST_SERVING,
+    LOG_LEVEL,
     MAIN,
     io_bytes,
     memory_bytes,
@@ -49,8 +51,6 @@ MB = 1 << 20
 CONTENT = random.Random(1).randbytes(MB) * 48
 REMOTE = {"user_short_circuit_enabled": "false", "user_file_writetype_default": "MUST_CACHE"}
 MASTER = {"alluxio.master.worker.connect.wait.time": "0s"}
-DIRECT_CALLS = "alluxio_rpc_direct_calls_total"
-LOG_LEVEL = method("pyalluxio.process.ProcessService", "LogLevel")
 
 _connections = itertools.count()
 _new_blocks = itertools.count(1 << 40, 1 << 24)

@@ -31,10 +31,10 @@ from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.e2e.worker_processes import metric, peak_memory_bytes, port_of
 from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
+from tests.support.wire.handshakes import UNFINISHED_HELLO
 from tests.support.wire.http2_client import framed
+from tests.support.wire.http2_server import Peer
 from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE
-from tests.wire.test_http2_engine import Peer
-from tests.wire.test_http2_tls import UNFINISHED_HELLO
 
 pytestmark = [
     pytest.mark.e2e,

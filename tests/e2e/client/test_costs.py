@@ -22,9 +22,9 @@ from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.links.direct_link import CALLS_BEFORE_LINK, Connection
-from tests.e2e.s3.test_s3_endpoint import upload
 from tests.support.e2e import proxy, quorum
 from tests.support.e2e.cluster import HOST, Cluster
+from tests.support.e2e.uploads import upload
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
 from tests.support.waiting import wait_until
 

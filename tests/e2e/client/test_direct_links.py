@@ -13,12 +13,18 @@ from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import process_pb2
 from pyalluxio.wire.links.direct_link import Connection, DirectLink
-from tests.e2e.cache.test_serving_processes import DIRECT_CALLS, LOG_LEVEL
-from tests.e2e.upgrade.test_rolling_upgrade import LAST
 from tests.support.e2e import cluster, secure
 from tests.support.e2e.cluster import HOST, PROCESSES
-from tests.support.e2e.older_program import source_of
-from tests.support.e2e.worker_processes import FIRST_SERVING, metric, port_of, steer, until_serving
+from tests.support.e2e.older_program import LAST, source_of
+from tests.support.e2e.worker_processes import (
+    DIRECT_CALLS,
+    FIRST_SERVING,
+    LOG_LEVEL,
+    metric,
+    port_of,
+    steer,
+    until_serving,
+)
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.e2e

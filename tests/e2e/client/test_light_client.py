@@ -6,19 +6,16 @@ Nothing is installed here, see test_installed.py: links stand in for the files o
 from __future__ import annotations
 
 import json
-import runpy
 import subprocess
 import sys
-import tomllib
-from collections.abc import Iterable, Iterator, Mapping
-from importlib import metadata
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
-from packaging.requirements import Requirement
 
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST
+from tests.support.e2e.light_client import PROJECT, lay_out
 from tests.support.e2e.secure import SecureCluster
 from tests.support.ports import free_port
 from tests.support.scale import sample
@@ -26,38 +23,11 @@ from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-ROOT = Path(__file__).resolve().parents[3]
-PROJECT = tomllib.loads((ROOT / "client/pyproject.toml").read_text())["project"]
 PROGRAM = Path(__file__).parents[2] / "support/e2e/light_program.py"
 FALLBACK = {"alluxio.user.ufs.fallback.enabled": "true", "alluxio.user.ufs.fallback.mounts": "/data=s3://light"}
 REMEDY = (
     'Reading s3:// directly needs obstore, botocore, urllib3, defusedxml: run pip install "pyalluxio-client[storage]".'
 )
-
-
-def link_libraries(site: Path, requirements: Iterable[str]) -> None:
-    """Link these libraries, and those that they need, from the environment of the tests."""
-    for needed in map(Requirement, requirements):
-        if needed.marker is None or needed.marker.evaluate({"extra": ""}):
-            library = metadata.distribution(needed.name)
-            for top in {file.parts[0] for file in library.files or ()} - {"..", "__pycache__"}:
-                if not (site / top).exists():
-                    (site / top).symlink_to(library.locate_file(top))
-            link_libraries(site, library.requires or ())
-
-
-def lay_out(site: Path, requirements: Iterable[str]) -> Path:
-    for file, name in runpy.run_path(str(ROOT / "client/contents.py"))["of_wheel"]().items():
-        (site / name).parent.mkdir(parents=True, exist_ok=True)
-        (site / name).symlink_to(file)
-    facts = site / "pyalluxio_client-0.dist-info"
-    facts.mkdir()
-    (facts / "METADATA").write_text("Name: pyalluxio-client\n")
-    (facts / "entry_points.txt").write_text(
-        f"[fsspec.specs]\nalluxio = {PROJECT['entry-points']['fsspec.specs']['alluxio']}"
-    )
-    link_libraries(site, requirements)
-    return site
 
 
 @pytest.fixture(scope="module")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.install.test_start_local import alluxio, stopped_at_the_end
+from tests.support.e2e.local_cluster import alluxio, stopped_at_the_end
 from tests.support.ports import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]

@@ -23,13 +23,13 @@ import pytest
 from botocore.session import Session
 
 from pyalluxio.processes.local import proc
-from tests.contract.test_gcs import google  # noqa: F401 - a fixture
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
 from tests.support.storage import azure_server
 from tests.support.storage.azure_server import AzureServer
 from tests.support.storage.gcs_account import write_account
+from tests.support.storage.google import google  # noqa: F401 - a fixture
 from tests.support.storage.odd_service import OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from tests.support.waiting import wait_until

@@ -11,9 +11,9 @@ import pytest
 
 from pyalluxio.client.admin.jobs import Outcome
 from pyalluxio.client.file_system import AsyncFileSystem
-from tests.e2e.jobs.test_load_failover import stop
 from tests.support.e2e import quorum as quorums
 from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.loads import stop
 from tests.support.scale import IS_FULL
 from tests.support.waiting import until_answered
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.cli.main import run as run_program
-from tests.e2e.jobs.test_load import stored
 from tests.peer.shells import OfficialShells
 from tests.support.e2e.cluster import Cluster, running
+from tests.support.e2e.loads import stored
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
 

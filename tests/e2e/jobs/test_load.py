@@ -16,6 +16,7 @@ import pytest
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e.cluster import Cluster, environment
+from tests.support.e2e.loads import stored
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
@@ -25,16 +26,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with clusters.running(tmp_path_factory.mktemp("load"), workers=2) as running:
         yield running
-
-
-def stored(ufs: Path, folder: str, count: int, size: int = 1000) -> list[str]:
-    """Make files that only the under storage has, in folders of a hundred; return their paths."""
-    names = [f"{folder}/d{number // 100:02}/f{number:04}" for number in range(count)]
-    for name in names:
-        file = ufs / name
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(b"x" * size)
-    return [f"/{name}" for name in names]
 
 
 def test_a_folder_that_no_one_has_listed_is_loaded(cluster: Cluster) -> None:

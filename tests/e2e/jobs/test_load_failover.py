@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotFound
-from tests.e2e.jobs.test_load import stored
 from tests.support.e2e import quorum as quorums
-from tests.support.e2e.cluster import Cluster, ServerProcess, environment
+from tests.support.e2e.cluster import Cluster, environment
+from tests.support.e2e.loads import stop, stored
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
@@ -68,10 +68,3 @@ def test_the_leader_and_a_worker_die_during_a_load(tmp_path: Path) -> None:
                 assert not alone, "what the dead worker had loaded was not repeated"
         finally:
             stop(served.workers)
-
-
-def stop(workers: list[ServerProcess]) -> None:
-    for worker in workers:
-        print(f"--- {worker.home.name}\n{worker.last_words(30)}")
-        if worker.is_running:
-            worker.kill()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import subprocess
 import sys
 import time
@@ -14,9 +13,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AlluxioError, NotFound
-from tests.e2e.jobs.test_load_failover import stop
 from tests.support.e2e import quorum as quorums
 from tests.support.e2e.cluster import Cluster, environment
+from tests.support.e2e.loads import memory_mb, stop
 from tests.support.scale import IS_FULL, rounds
 from tests.support.storage.generated_bucket import Folder, generated_bucket
 from tests.support.waiting import wait_until
@@ -27,13 +26,6 @@ FILES = rounds("PYALLUXIO_LOADED_FILES", 100_000)
 ARCHIVED = 5
 GROWTH_MAX_MB = 50
 LOAD_TIMEOUT_S = 3000
-
-
-def memory_mb(pid: int) -> float:
-    """Return the memory that a process has for itself; mapped files, such as the metastore, do not count."""
-    found = re.search(r"RssAnon:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text())
-    assert found is not None
-    return int(found[1]) / 1024
 
 
 @pytest.mark.skipif(not IS_FULL, reason="it takes many minutes: PYALLUXIO_FULL=1")

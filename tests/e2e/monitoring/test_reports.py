@@ -12,12 +12,11 @@ import pytest
 from pyalluxio.cli import main
 from pyalluxio.cli.lazy import LazyGroup
 from tests.peer.shells import OfficialShells
+from tests.support.cli.commands import command_at, commands_of, own_name, shows_something
 from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.e2e.quorum import Quorum
 from tests.support.waiting import wait_until
-from tests.unit.cli.test_forms import command_at, own_name, shows_something
-from tests.unit.cli.test_main import commands_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
 

@@ -23,11 +23,11 @@ from pyalluxio.wire.gen.csi_pb2 import VolumeCapability
 from tests.peer import helm
 from tests.peer.helm import NAMESPACE, Manifest
 from tests.support.certificates import Authority
+from tests.support.chart import SECURE_CSI, WITH_CSI
 from tests.support.e2e import cluster, kubelet
 from tests.support.e2e.mounted import ROOT, needs_fuse
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
-from tests.unit.test_csi_chart import SECURE_CSI, WITH_CSI
 
 PEER = Path(os.environ.get("PYALLUXIO_CSI_DIR") or ROOT / ".peer/csi")
 SANITY, SERVERS = PEER / "bin/csi-sanity", PEER / "kubernetes/bin"

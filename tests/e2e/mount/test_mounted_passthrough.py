@@ -22,7 +22,7 @@ from tests.support.e2e import mounted
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.mounted import Host, Mounted, needs_fuse
 from tests.support.waiting import wait_until
-from tests.unit.worker.test_checksums import flip
+from tests.support.worker.damage import flip
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full, needs_fuse]
 

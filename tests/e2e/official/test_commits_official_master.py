@@ -23,7 +23,7 @@ from pyalluxio.worker.masters.reporting import Reporting
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.peer import official
 from tests.support.waiting import until
-from tests.unit.worker.test_reports import QUICK, in_background, open_blocks, put, reported
+from tests.support.worker.reporting import QUICK, in_background, open_blocks, put, reported
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.java]
 

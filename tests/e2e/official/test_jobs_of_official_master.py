@@ -9,11 +9,11 @@ import pytest
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.journal.disk.format import format_journal
-from tests.e2e.official.test_python_worker_official_master import PythonWorker
 from tests.peer import official
 from tests.peer.official import OfficialMaster
 from tests.peer.shells import OfficialShells
 from tests.support.e2e.cluster import HOST, master_process
+from tests.support.e2e.python_worker import PythonWorker
 from tests.support.ports import free_port
 from tests.support.waiting import until_answered
 

@@ -13,7 +13,7 @@ import pytest
 
 from pyalluxio.client import AsyncFileSystem
 from pyalluxio.journal.disk.format import format_journal
-from tests.e2e.quorum.test_membership import Members, journal
+from tests.support.e2e.changing_members import Members, journal
 from tests.support.e2e.cluster import HOST, ServerProcess
 from tests.support.waiting import until
 

@@ -16,12 +16,12 @@ import pyarrow.dataset as ds
 import pytest
 from pyarrow.fs import FileSelector, S3FileSystem
 
-from tests.e2e.s3.test_s3_endpoint import data_of
 from tests.peer import official
 from tests.support.certificates import Authority
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.proxy import KEYS, MB, Proxy, content, keys_of
+from tests.support.e2e.uploads import data_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 

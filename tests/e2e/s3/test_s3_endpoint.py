@@ -24,6 +24,7 @@ from pyalluxio.client import FileSystem
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.proxy import MB, Proxy, content, keys_of, refused
+from tests.support.e2e.uploads import data_of, upload
 from tests.support.ports import has_ipv6_loopback
 from tests.support.scale import sample
 from tests.support.waiting import wait_until
@@ -67,10 +68,6 @@ def bucket(s3: Any, request: pytest.FixtureRequest) -> str:
     name = hashlib.md5(request.node.name.encode()).hexdigest()[:12]
     s3.create_bucket(Bucket=name)
     return name
-
-
-def data_of(length: int, seed: int = 1) -> bytes:
-    return random.Random(seed).randbytes(length)
 
 
 def etag(data: bytes) -> str:
@@ -332,14 +329,6 @@ def test_listings_are_those_of_a_sorted_list_of_keys(s3: Any, bucket: str) -> No
 
 
 # --- multipart uploads -----------------------------------------------------------------------------------------------
-
-
-def upload(s3: Any, bucket: str, key: str, parts: dict[int, bytes], **options: Any) -> dict[str, Any]:
-    """Send parts; return the arguments that complete the upload with all of them."""
-    named = {"Bucket": bucket, "Key": key}
-    named["UploadId"] = s3.create_multipart_upload(**named, **options)["UploadId"]
-    etags = {number: s3.upload_part(**named, PartNumber=number, Body=data)["ETag"] for number, data in parts.items()}
-    return {**named, "MultipartUpload": {"Parts": [{"PartNumber": n, "ETag": etags[n]} for n in sorted(etags)]}}
 
 
 def files_of(servers: Cluster, block_ids: Any) -> list[int]:

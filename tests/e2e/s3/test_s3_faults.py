@@ -18,10 +18,10 @@ from boto3.s3.transfer import TransferConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
 from pyalluxio.processes.local import proc
-from tests.e2e.s3.test_s3_endpoint import data_of, upload
 from tests.support.e2e import cluster, proxy, quorum
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.proxy import MB, content, keys_of, refused
+from tests.support.e2e.uploads import data_of, upload
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 

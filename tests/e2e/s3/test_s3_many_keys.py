@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.jobs.test_load_many_files import memory_mb
 from tests.support.e2e import cluster, proxy
+from tests.support.e2e.loads import memory_mb
 from tests.support.scale import rounds
 from tests.support.storage.generated_bucket import Folder, generated_bucket
 

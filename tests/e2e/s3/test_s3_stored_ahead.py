@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from pyalluxio import FileSystem
-from tests.e2e.s3.test_s3_endpoint import data_of, upload
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.proxy import MB, content
+from tests.support.e2e.uploads import data_of, upload
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 

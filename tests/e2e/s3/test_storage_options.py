@@ -18,9 +18,9 @@ import pytest
 
 from pyalluxio import storage_options
 from pyalluxio.wire.auth.tls import CA
-from tests.e2e.client.test_light_client import PROJECT, lay_out
 from tests.support.e2e import cluster, proxy, secure
 from tests.support.e2e.cluster import HOST
+from tests.support.e2e.light_client import PROJECT, lay_out
 from tests.support.hosts import pages
 from tests.support.ports import free_port
 

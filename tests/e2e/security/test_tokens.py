@@ -23,12 +23,11 @@ from pyalluxio.wire.auth.verifier import INTERVAL
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
 from tests.support import oidc
+from tests.support.cli.commands import command_at, commands_of, shows_something
 from tests.support.e2e import secure
 from tests.support.e2e.cluster import HOST, PROCESSES, alluxio
 from tests.support.e2e.worker_processes import port_of, steer, until_serving
 from tests.support.waiting import until, wait_until
-from tests.unit.cli.test_forms import command_at, shows_something
-from tests.unit.cli.test_main import commands_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 

@@ -6,63 +6,20 @@ import os
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from pyalluxio.client import FileSystem
 from pyalluxio.errors import AlreadyExists, FailedPrecondition, FileIncomplete
 from tests.support.e2e import cluster, mounted, proxy
-from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
-from tests.support.storage.s3_server import S3Server, s3_server
+from tests.support.e2e.bucket_front import Front
+from tests.support.storage.odd_service import Answer, Request, odd_service
+from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
-
-
-@dataclass
-class Front:
-    """A cluster and its endpoint in front of a service whose requests are recorded."""
-
-    service: S3Server
-    recorder: OddService
-    servers: cluster.Cluster
-    fs: FileSystem
-    s3: Any
-    name: str = ""  # of the test's own bucket, which is mounted under that name
-
-    def stored(self) -> list[str]:
-        return self.service.keys(self.name)
-
-    def content(self, key: str) -> bytes:
-        return proxy.content(self.service.client, self.name, key)
-
-    def wait_for(self, key: str) -> None:
-        """Wait until the cluster has persisted a file."""
-        wait_until(lambda: self.fs.get_status(f"/{self.name}/{key}", load_metadata_type="NEVER").is_persisted)
-
-    def requests(self) -> list[str]:
-        """Return the requests to the test's bucket since the last call, without the master's checks of its own."""
-        seen, self.recorder.requests = self.recorder.requests, []
-        return [
-            f"LIST {each.query.get('prefix', '')}"
-            if "list-type" in each.query
-            else f"{each.method} {each.path.removeprefix(f'/{self.name}/')}"
-            if "list-type" in each.query
-            else f"{each.method} {each.path.partition(f'/{self.name}/')[2]}"
-            for each in seen
-            if each.path.startswith(f"/{self.name}") and ".alluxio_probe" not in each.target
-            if each.query.get("prefix") != ".alluxio_ufs_persistence/" and "acl" not in each.query
-        ]
-
-    def changes(self) -> list[str]:
-        return [each for each in self.requests() if each.startswith(("PUT", "POST", "DELETE"))]
-
-    def prefixes(self, prefix: str = "") -> list[str]:
-        listing = self.s3.list_objects_v2(Bucket=self.name, Prefix=prefix, Delimiter="/")
-        return [each["Prefix"] for each in listing.get("CommonPrefixes", ())]
 
 
 @pytest.fixture(scope="module")

@@ -8,10 +8,10 @@ import pytest
 
 from pyalluxio import FileSystem
 from pyalluxio.errors import InvalidPath, NotFound, OutOfRange
-from tests.e2e.storage.test_s3 import master_options
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.root_bucket import master_options
 from tests.support.scale import sample
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until

@@ -12,17 +12,11 @@ from pyalluxio.journal.disk.format import format_journal
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
+from tests.support.e2e.root_bucket import master_options
 from tests.support.storage.s3_server import SECRET, S3Server
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.full]
-
-ROOT = "alluxio.master.mount.table.root"
-
-
-def master_options(s3: S3Server, address: str) -> dict[str, str]:
-    options = {f"{ROOT}.option.{name}": value for name, value in s3.options.items()}
-    return {f"{ROOT}.ufs": address, **options}
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from pyalluxio.master.state.features import HIGHEST
 from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, alluxio, master_process
 from tests.support.e2e.members import journal_address, until_caught_up
-from tests.support.e2e.older_program import source_of
+from tests.support.e2e.older_program import FIRST, LAST, source_of
 from tests.support.e2e.quorum import Quorum
 from tests.support.e2e.workload import Writer
 from tests.support.ports import free_port
@@ -25,7 +25,6 @@ from tests.support.waiting import pace, until, until_answered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-FIRST, LAST = "3ea65ff", "f4286669"
 LEVELS = {FIRST: 0, LAST: 2}
 TOO_LATE = {
     FIRST: "which this version does not know. Start the version that wrote it.",

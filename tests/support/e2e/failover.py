@@ -1,10 +1,10 @@
 """A cluster of three masters and two workers under clients of both languages, and what each fault costs them.
 
-clients of the history    small calls of the Python client and of the official one, recorded
-(tests/support/e2e/history.py) questions to each master  recorded too: a master that answers though it leads no more
-shows up there writers of files          the Python client's (tests/support/e2e/workload.py) and the official one's
-(tests/peer/Workload.java) a watcher                 asks for files that are in memory only, and notes when one is not
-wholly cached a probe                   asks each master every 5 ms, from shortly before a fault until clients go on
+clients of the history    small calls of the Python client and of the official one, recorded (history.py)
+questions to each master  recorded too: a master that answers though it leads no more shows up there
+writers of files          the Python client's (workload.py) and the official one's (tests/peer/Workload.java)
+a watcher                 asks for files that are in memory only, and notes when one is not wholly cached
+a probe                   asks each master every 5 ms, from shortly before a fault until clients go on
 """
 
 from __future__ import annotations

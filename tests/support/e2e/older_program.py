@@ -22,3 +22,6 @@ def source_of(commit: str, folder: Path) -> Path:
     # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
     (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
     return folder / "src"
+
+
+FIRST, LAST = "3ea65ff", "f4286669"

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.methods import method
 from tests.support.e2e.cluster import HOST, ServerProcess
 from tests.support.waiting import wait_until
 
@@ -94,3 +95,7 @@ def _statistics(pid: int) -> list[str]:
 
 def _number(pid: int, file: str, name: str) -> int:
     return int(re.findall(rf"^{name}:\s*(\d+)", Path(f"/proc/{pid}/{file}").read_text(), re.MULTILINE)[0])
+
+
+DIRECT_CALLS = "alluxio_rpc_direct_calls_total"
+LOG_LEVEL = method("pyalluxio.process.ProcessService", "LogLevel")

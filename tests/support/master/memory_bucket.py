@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from bisect import bisect_left, bisect_right, insort
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Any
 
@@ -135,3 +136,7 @@ def _version(key: str) -> Stored:
 
 
 registry.register("bucket", lambda uri, options, conf: ObjectUfs(uri, _buckets[uri]))
+
+
+def methods(bucket: MemoryBucket) -> Counter[str]:
+    return Counter(request.split()[0] for request in bucket.taken())

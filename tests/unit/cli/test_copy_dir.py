@@ -1,4 +1,4 @@
-"""`init copy-dir` by tar, to hosts whose files are in folders of their own; tests/support/hosts has real ones, and rsync."""
+"""`init copy-dir` by tar, to hosts whose files are in folders of their own; test_many_hosts.py has real ones."""
 
 from __future__ import annotations
 

@@ -16,9 +16,9 @@ import pytest
 from pyalluxio.cli.fs import commands as fs
 from pyalluxio.cli.fs.permissions import parse_mode
 from pyalluxio.cli.main import run as run_program
-from tests.support.client.small_cluster import SmallCluster, small_cluster
+from tests.support.cli.files import PROPERTIES, address, alluxio
+from tests.support.client.small_cluster import small_cluster
 
-PROPERTIES = ("-Dalluxio.user.conf.cluster.default.enabled=false", "-Dalluxio.user.short.circuit.enabled=false")
 HEAVY = (
     "rich",
     "starlette",
@@ -29,15 +29,6 @@ HEAVY = (
     "pyalluxio.client.write.file_writer",
     "pyalluxio.master",
 )
-
-
-def address(cluster: SmallCluster) -> list[str]:
-    return ["-Dalluxio.master.hostname=127.0.0.1", f"-Dalluxio.master.rpc.port={cluster.masters[0].port}"]
-
-
-async def alluxio(cluster: SmallCluster, *words: str) -> int:
-    """Run the program in a thread, as it starts an event loop of its own; return its exit code."""
-    return await asyncio.to_thread(run_program, ["fs", *address(cluster), *PROPERTIES, *words])
 
 
 @pytest.mark.parametrize("name", fs.COMMANDS)

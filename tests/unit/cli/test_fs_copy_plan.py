@@ -8,24 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.client.small_cluster import SmallCluster, small_cluster
-from tests.unit.cli.test_fs_commands import alluxio
-
-
-async def write(cluster: SmallCluster, *names: str) -> None:
-    """Write files that hold their own names."""
-    for name in names:
-        await cluster.fs.write_bytes(name, name.encode(), write_type="MUST_CACHE", recursive=True)
+from tests.support.cli.files import alluxio, content_of, write
+from tests.support.client.small_cluster import small_cluster
 
 
 def content(folder: Path) -> dict[str, str]:
     return {str(file.relative_to(folder)): file.read_text() for file in folder.rglob("*") if file.is_file()}
-
-
-async def content_of(cluster: SmallCluster, directory: str) -> dict[str, str]:
-    found = [status async for status in cluster.fs.iterate_status(directory, recursive=True)]
-    files = [status.path for status in found if not status.is_directory]
-    return {path.removeprefix(f"{directory}/"): (await cluster.fs.read_bytes(path)).decode() for path in files}
 
 
 @pytest.mark.parametrize("command", [["copyToLocal"], ["cp", "-R"]])

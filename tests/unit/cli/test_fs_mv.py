@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.cli.files import alluxio, content_of, write
 from tests.support.client.small_cluster import small_cluster
-from tests.unit.cli.test_fs_commands import alluxio
-from tests.unit.cli.test_fs_copy_plan import content_of, write
 
 
 async def test_a_move_that_fails_deletes_nothing(capsys: pytest.CaptureFixture[str]) -> None:

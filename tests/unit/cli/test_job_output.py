@@ -13,7 +13,7 @@ from pyalluxio.cli.jobs.output import failure_of, outcome_lines, progress_text
 from pyalluxio.cli.main import run as run_program
 from pyalluxio.client.admin.jobs import FailedFile, Outcome, Progress
 from pyalluxio.wire.gen import job_master_pb2 as pb
-from tests.unit.client.test_jobs import NUMBER, SmallJobMaster, client_of
+from tests.support.client.small_job_master import NUMBER, SmallJobMaster, client_of
 
 DONE = Outcome(NUMBER, "COMPLETED", "copied", ("/a",), 1, (), 0)
 

@@ -12,8 +12,8 @@ import pytest
 
 from pyalluxio import __version__
 from pyalluxio.cli import main
-from pyalluxio.cli.lazy import LazyGroup
 from pyalluxio.processes.local import handover
+from tests.support.cli.commands import commands_of
 from tests.unit.cli.conftest import Run
 
 
@@ -94,20 +94,6 @@ def test_a_damaged_handover_is_reported(alluxio: Run, monkeypatch: pytest.Monkey
     code, _, err = alluxio("process", "status")
     assert code == 1
     assert handover.OVERRIDES_VARIABLE in err
-
-
-def commands_of(group: LazyGroup, path: tuple[str, ...] = ()) -> list[tuple[str, ...]]:
-    import click
-
-    found = []
-    context = click.Context(group)
-    for name in group.list_commands(context):
-        command = group.get_command(context, name)
-        assert command is not None
-        found.append((*path, name))
-        if isinstance(command, LazyGroup):
-            found += commands_of(command, (*path, name))
-    return found
 
 
 def test_every_command_can_be_imported_and_helps(alluxio: Run) -> None:

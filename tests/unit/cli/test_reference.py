@@ -10,8 +10,8 @@ import pytest
 
 from pyalluxio.cli import main
 from pyalluxio.cli.unsupported import UNSUPPORTED
+from tests.support.cli.commands import commands_of
 from tests.unit.cli.conftest import Run
-from tests.unit.cli.test_main import commands_of
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -21,20 +21,11 @@ import pytest
 import pyalluxio
 from pyalluxio.client.blocking.blocking_files import WRITE_BUFFER_BYTES
 from pyalluxio.errors import InvalidArgument, NotFound, OutOfSpace, ResourceExhausted
+from tests.support.client.connections import connect
 from tests.support.client.small_cluster import SmallCluster, small_cluster
 from tests.support.waiting import until
 
 LINES = b"".join(b"line %d\n" % number for number in range(50_000))
-
-
-def connect(cluster: SmallCluster) -> pyalluxio.FileSystem:
-    properties = {
-        "alluxio.user.conf.cluster.default.enabled": "false",
-        "alluxio.user.short.circuit.enabled": "false",
-        "alluxio.user.block.size.bytes.default": "256KB",
-        "alluxio.user.file.writetype.default": "MUST_CACHE",
-    }
-    return pyalluxio.FileSystem(f"127.0.0.1:{cluster.masters[0].port}", properties=properties)
 
 
 async def test_files_behave_as_pythons_own() -> None:

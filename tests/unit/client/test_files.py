@@ -32,17 +32,13 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX
-from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
+from tests.support.client.files import DATA, write
+from tests.support.client.small_cluster import BLOCK, CHUNK, SmallWorker, small_cluster
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
 
-DATA = random.Random(5).randbytes(2 * BLOCK + 1234)
 BLOCK_SIZE = "alluxio.user.block.size.bytes.default"
 SIZES = [0, 1, CHUNK, BLOCK - 1, BLOCK, BLOCK + 1, len(DATA)]
-
-
-async def write(cluster: SmallCluster, path: str, data: bytes = DATA, write_type: str = "MUST_CACHE") -> None:
-    await cluster.fs.write_bytes(path, data, write_type=write_type, block_size_bytes=BLOCK)
 
 
 @pytest.mark.parametrize("write_type", ["MUST_CACHE", "CACHE_THROUGH", "THROUGH", "ASYNC_THROUGH"])

@@ -7,7 +7,7 @@ from collections import Counter
 
 from pyalluxio.client.ownership import owner, ranked
 from pyalluxio.client.policy import Owner, Source, SourceKind, source_for_block
-from tests.unit.client.test_policy import HERE, MB, address, block, file, worker
+from tests.support.client.statuses import HERE, MB, address, block, file, worker
 
 # The first blocks of consecutive files, and consecutive blocks of one file.
 BLOCK_IDS = [number << 24 for number in range(1, 3_001)] + [(7_000 << 24) + number for number in range(3_000)]

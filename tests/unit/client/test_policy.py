@@ -7,11 +7,10 @@ from collections.abc import Mapping
 
 import pytest
 
-from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, WorkerAddress, WorkerInfo
+from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
 from pyalluxio.client.policy import (
     READ_POLICY,
     LocalFirst,
-    Locality,
     MostAvailable,
     NextStep,
     OfficialHash,
@@ -26,30 +25,10 @@ from pyalluxio.client.policy import (
     worker_for_block,
 )
 from pyalluxio.errors import BlockHasNoCopy, Status, Unavailable
+from tests.support.client.statuses import HERE, MB, address, block, file, worker
 from tests.support.configuration import conf_of
 
-MB = 1 << 20
 RESERVED = "alluxio.user.block.avoid.eviction.policy.reserved.size.bytes"
-HERE = Locality(frozenset({"here", "127.0.0.1"}), (("rack", "r1"),))
-
-
-def address(host: str, rack: str = "", node: str = "") -> WorkerAddress:
-    tiers = (("node", node),) if node else ()
-    return WorkerAddress(host, 29999, 29999, 30000, tiers=(*tiers, *((("rack", rack),) if rack else ())))
-
-
-def worker(host: str, capacity: int = 1024 * MB, used: int = 0, rack: str = "", node: str = "") -> WorkerInfo:
-    return WorkerInfo(1, address(host, rack, node), "ACTIVE", capacity, used)
-
-
-def file(persisted: bool = True, state: str = "") -> FileInfo:
-    return FileInfo(
-        1, "f", "/f", False, 10, 0o644, "u", "g", is_persisted=persisted, persistence_state=state or "NOT_PERSISTED"
-    )
-
-
-def block(*hosts: str) -> BlockInfo:
-    return BlockInfo(16, 64 * MB, 0, tuple(BlockLocation(1, address(host), "MEM", "MEM") for host in hosts))
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ import pytest
 
 from pyalluxio.errors import InvalidArgument, OutOfRange, Unavailable
 from pyalluxio.wire.gen import block_worker_pb2
+from tests.support.client.files import DATA, write
 from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
 from tests.support.waiting import until
-from tests.unit.client.test_files import DATA, write
 
 if TYPE_CHECKING:
     from pyalluxio.client.read.file_reader import AsyncFileReader

@@ -17,9 +17,9 @@ from pyalluxio.errors import (
     PermissionDenied,
     Unavailable,
 )
+from tests.support.client.connections import connect
+from tests.support.client.files import DATA, write
 from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, small_cluster
-from tests.unit.client.test_blocking import connect
-from tests.unit.client.test_files import DATA, write
 
 FINGERPRINT = "TYPE|FILE UFS|local OWNER|u GROUP|g MODE|420 CONTENT_HASH|old "
 

@@ -14,9 +14,9 @@ import pyalluxio
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.tracebacks import FRAMES_MAX, cut
 from pyalluxio.errors import AlluxioError, OutOfSpace
+from tests.support.client.connections import connect
 from tests.support.client.small_cluster import small_cluster
 from tests.support.ports import free_port
-from tests.unit.client.test_blocking import connect
 
 
 def printed(error: BaseException) -> list[str]:

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, IsDirectory, NotDirectory
+from tests.support.client.connections import connect
 from tests.support.client.small_cluster import SmallCluster, small_cluster
-from tests.unit.client.test_blocking import connect
 
 FILES = ("/logs/2025/a.csv", "/logs/2026/a.csv", "/logs/2026/b.json", "/logs/2026/q1/c.csv", "/logs/[x]/.d.csv")
 

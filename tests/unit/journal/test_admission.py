@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 import grpc
 import pytest
 from tests.support.certificates import Authority, Files
+from tests.support.journal.callers import H1, H2, H3, Caller, Names
 from tests.support.journal.transport_member import HOST, Member, heartbeat
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -20,37 +21,7 @@ from pyalluxio.journal.transport.options import TransportOptions, path
 from pyalluxio.wire.auth.callers import KnownAddresses, address_of
 from pyalluxio.wire.auth.tls import Tls
 
-H1, H2, H3 = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 JOURNALS = ["h1:19200", "h2:19200", "h3:19200"]
-
-
-class Names:
-    """A name service that can be down, and a clock."""
-
-    def __init__(self, **addresses: str) -> None:
-        self.addresses = {name: each.split() for name, each in addresses.items()}
-        self.is_down = False
-        self.now_s = 0.0
-        self.known = KnownAddresses(self.resolve, lambda: self.now_s)
-
-    def resolve(self, host: str) -> list[str]:
-        if self.is_down or host not in self.addresses:
-            raise OSError("Temporary failure in name resolution")
-        return self.addresses[host]
-
-
-class Caller:
-    """gRPC's context, as far as it identifies the caller."""
-
-    def __init__(self, address: str, names: Sequence[str] = ()) -> None:
-        self._address = address
-        self._names = names
-
-    def peer(self) -> str:
-        return f"ipv6:%5B{self._address}%5D:5000" if ":" in self._address else f"ipv4:{self._address}:5000"
-
-    def auth_context(self) -> dict[str, list[bytes]]:
-        return {"peer_dns": [name.encode() for name in self._names]}
 
 
 def admits(admission: Admission, address: str, *names: str) -> bool:

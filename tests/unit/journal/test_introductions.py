@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-from tests.unit.journal.test_admission import H1, H2, H3, Caller, Names
+from tests.support.journal.callers import H1, H2, H3, Caller, Names
 
 from pyalluxio.journal.quorum.introductions import Introductions
 from pyalluxio.journal.quorum.survivors import Answer

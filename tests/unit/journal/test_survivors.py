@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 from msgspec.structs import replace
-from tests.unit.journal.test_joining import FakeMember, served, status_of
+from tests.support.journal.fake_member import FakeMember, served, status_of
 
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal.quorum import survivors

@@ -19,15 +19,10 @@ from pyalluxio.master.state.tx import BLOCKS
 from pyalluxio.wire.gen import block_master_pb2, common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import DAY_MS, Disk, Harness, eventually, settle
+from tests.support.master.periodic_checks import checks
 from tests.support.waiting import until
 
 NEVER = messages.NEVER
-HOUR_MS = 3_600_000
-
-
-def checks(cluster: Harness, *, repair: bool = True) -> PeriodicChecks:
-    settings = PeriodicSettings(HOUR_MS, HOUR_MS, HOUR_MS, repair)
-    return PeriodicChecks(settings, cluster.master.file_system, cluster.master.block_master)
 
 
 async def existing(cluster: Harness) -> list[str]:

@@ -23,7 +23,7 @@ from pyalluxio.proxy.s3 import attributes, completing, conditions, documents
 from pyalluxio.proxy.s3.settings import Settings
 from pyalluxio.ufs.attributes import tags_of
 from tests.support.mutation import mutants
-from tests.unit.proxy.test_signatures import CHUNKS, content_of
+from tests.support.signed_chunks import CHUNKS, content_of
 
 KEYS = {"ANNKEY": Key("secret-of-ann", "ann")}
 DATE = b"Sun, 06 Nov 1994 08:49:37 GMT"

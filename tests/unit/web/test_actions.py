@@ -26,12 +26,12 @@ from pyalluxio.processes.process_service import ProcessService
 from pyalluxio.web.actions import path_actions
 from pyalluxio.web.pages import action_pages
 from pyalluxio.wire.server.handlers import handlers_of
+from tests.support.master.fake_quorum import FakeQuorum
 from tests.support.master.master_harness import Disk, Harness
 from tests.support.waiting import until_answered
 from tests.support.web.cluster_facts import JOURNALS, Answer, journal
+from tests.support.web.passwords import line
 from tests.support.web.person import Person, hidden
-from tests.unit.master.rpc.test_journal_admin_service import FakeQuorum
-from tests.unit.web.test_login import line
 
 ATTACK = "<img src=x onerror=alert(1)>"
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from pyalluxio.web.pages import files_json
+from tests.support.web.activity_site import Site as ActiveSite
 from tests.support.web.cluster_facts import facts, pages, visit
-from tests.unit.web.test_activity_pages import Site as ActiveSite
-from tests.unit.web.test_namespace_pages import Site
+from tests.support.web.namespace_site import Site
 
 API = "/api/v1/master"
 

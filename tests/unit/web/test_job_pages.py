@@ -17,8 +17,8 @@ from pyalluxio.master.jobs.job import FailedFile, JobInfo, JobKind, JobRequest
 from pyalluxio.master.jobs.jobs import SAVE_WAIT_S
 from pyalluxio.web.pages import job_pages
 from pyalluxio.web.views import jobs as views
+from tests.support.web.activity_site import Site
 from tests.support.web.cluster_facts import GB, NOW_MS, Answer, facts, pages, visit
-from tests.unit.web.test_activity_pages import Site
 
 ATTACK = "<img src=x onerror=alert(1)>"
 

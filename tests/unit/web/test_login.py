@@ -8,7 +8,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import bcrypt
 import pytest
 
 from pyalluxio.errors import ConfigurationError
@@ -18,15 +17,11 @@ from pyalluxio.web.auth.attempts import OF_ALL_MAX, OF_ONE_ADDRESS_MAX, PERIOD_S
 from pyalluxio.web.auth.login import own_address
 from pyalluxio.web.auth.sessions import Sessions
 from tests.support.web.cluster_facts import facts, pages, visit
+from tests.support.web.passwords import line
 from tests.support.web.person import FORM, OWN_ORIGIN
 from tests.support.web.person import Person as Browser
 
 PASSWORD, TOKEN = "correct horse", "0123456789abcdef"
-
-
-def line(user: str, password: str) -> str:
-    """Return a line as `htpasswd -B` writes it; few rounds, since tests do not need security."""
-    return f"{user}:{bcrypt.hashpw(password.encode(), bcrypt.gensalt(4)).decode().replace('$2b$', '$2y$')}\n"
 
 
 @pytest.fixture

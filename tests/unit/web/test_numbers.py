@@ -8,8 +8,8 @@ from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views.numbers import NumbersView, of_master, of_worker
 from pyalluxio.wire.server.call_times import CallTimes
 from tests.support.web.cluster_facts import GB, NOW_MS, facts, pages, visit
-from tests.unit.web.test_worker_pages import pages as worker_pages
-from tests.unit.web.test_worker_pages import state
+from tests.support.web.worker_site import pages as worker_pages
+from tests.support.web.worker_site import state
 
 COUNTERS = {
     "Cluster.BytesReadLocal": 2 * GB,

@@ -14,7 +14,7 @@ from pyalluxio.worker.rpc import cache_requests
 from tests.support.cache_traces import GOALS, Loads, Use
 from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
-from tests.unit.worker.test_spare_replicas import DATA, fetched_bytes, load, request_spare, stored
+from tests.support.worker.spare_replicas import DATA, fetched_bytes, load, request_spare, stored
 
 BLOCK_COUNT, READERS = 30, 6
 KEPT = [block_id(number, 0) for number in range(1, 4)]

@@ -55,19 +55,12 @@ from pyalluxio.worker.ufs.head_starts import append_block
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.waiting import until
+from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 A, B = BlockId(1 << 24), BlockId(2 << 24)
 CONTENT = random.Random(43).randbytes(5 * SPAN_BYTES + 1234)
 LIMITS = WriteLimits(chunk_bytes=100_000, data_timeout_s=30, close_timeout_s=30)
-
-
-def flip(path: Path | str, offset: int) -> None:
-    with Path(path).open("r+b") as file:
-        file.seek(offset)
-        byte = file.read(1)[0]
-        file.seek(offset)
-        file.write(bytes([byte ^ 4]))
 
 
 def counts(worker: WorkerUnderTest) -> tuple[int, int]:

@@ -14,7 +14,7 @@ from pyalluxio.worker.masters import free_orders
 from pyalluxio.worker.masters.free_orders import FreeOrders
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.support.waiting import until
-from tests.unit.worker.test_reports import A, B, C, open_blocks, put
+from tests.support.worker.reporting import A, B, C, open_blocks, put
 
 
 @pytest.fixture

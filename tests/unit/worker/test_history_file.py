@@ -23,7 +23,7 @@ from pyalluxio.worker.store import BlockStore, DirectorySpec, Role
 from pyalluxio.worker.store.saved_policy import restore, saved
 from tests.support.cache_traces import LOADS, Loads, Trace
 from tests.support.waiting import until
-from tests.unit.worker.test_policy import MB, cache, full_store, new_store, replay
+from tests.support.worker.stores import MB, cache, full_store, new_store, replay
 
 A, B, C, MISSED = (block_id(file, 0) for file in range(1, 5))
 

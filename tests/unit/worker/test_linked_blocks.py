@@ -10,7 +10,7 @@ import pytest
 
 from pyalluxio.errors import BlockDoesNotExist, OutOfSpace
 from pyalluxio.ids import file_id_of_block
-from tests.unit.worker.test_local_blocks import WRITER, A, C, get, open_at, put
+from tests.support.worker.local_blocks import WRITER, A, C, get, open_at, put
 
 
 @pytest.mark.parametrize("has_links", [True, False])

@@ -10,42 +10,13 @@ from pathlib import Path
 import pytest
 
 from pyalluxio.errors import BlockAlreadyExists, ConfigurationError, DeadlineExceeded, OutOfSpace
-from pyalluxio.ids import SessionId, block_id, file_id
+from pyalluxio.ids import SessionId, file_id
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.store import DirectorySpec
 from tests.support.waiting import until
-
-WRITER = SessionId(0x1234ABCD)
-A, B = block_id(1, 0), block_id(1, 1)
-C = block_id(2, 0)  # of another file
-
-
-def directory_at(path: Path, capacity: int = 1 << 20) -> TierDirectory:
-    return TierDirectory(DirectorySpec(0, "MEM", "MEM", capacity), f"{path}/alluxioworker")
-
-
-def open_at(path: Path, capacity: int = 1 << 20) -> LocalBlocks:
-    return LocalBlocks.open([directory_at(path, capacity)], ".tmp_blocks", 1024)
-
-
-async def put(blocks: LocalBlocks, block: int, data: bytes) -> None:
-    await blocks.create(WRITER, block, len(data))  # type: ignore[arg-type]
-    writer = blocks.open_writer(WRITER, block)  # type: ignore[arg-type]
-    await writer.write(data)
-    writer.close()
-    await blocks.commit(WRITER, block)  # type: ignore[arg-type]
-
-
-async def get(blocks: LocalBlocks, block: int) -> bytes | None:
-    reader = await blocks.open_reader(block)  # type: ignore[arg-type]
-    if reader is None:
-        return None
-    try:
-        return await reader.read(0, reader.length_bytes)
-    finally:
-        reader.close()
+from tests.support.worker.local_blocks import WRITER, A, B, C, directory_at, get, open_at, put
 
 
 async def test_layout_is_that_of_2_9(tmp_path: Path) -> None:

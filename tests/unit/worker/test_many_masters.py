@@ -34,7 +34,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.fake_master import FakeMaster
-from tests.unit.worker.test_reports import ADDRESS, A, B, in_background, open_blocks, put, reported
+from tests.support.worker.reporting import ADDRESS, A, B, in_background, open_blocks, put, reported
 
 INTERVAL_S = 0.05
 SETTINGS = ReportSettings(interval_s=INTERVAL_S, rpc_timeout_s=60)

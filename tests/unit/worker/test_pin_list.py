@@ -11,7 +11,6 @@ from typing import Any, cast
 import pytest
 
 from pyalluxio.errors import NotFound, Unavailable
-from pyalluxio.ids import InodeId
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.rpc.files.file_worker_service import FileSystemMasterWorkerService
 from pyalluxio.master.state.effects import PinChanged, PinsCleared
@@ -20,11 +19,10 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.masters.pins import PinList
-from pyalluxio.worker.store.block_store import BlockStore
 from pyalluxio.worker.store.file_ids import FileIds
-from pyalluxio.worker.store.tiers import DirectorySpec
 from tests.support.collector import entries_looked_at
 from tests.support.master.dict_store import DictStore, DictTx
+from tests.support.worker.pinned_blocks import Blocks
 
 CALL = Call(Identity("worker", "worker"))
 
@@ -96,26 +94,6 @@ class Link:
 
     async def file_info(self, one: int) -> Any:
         raise NotFound(f"File {one} does not exist.")
-
-
-class Blocks:
-    """A worker's store without files."""
-
-    def __init__(self) -> None:
-        self.store = BlockStore([DirectorySpec(tier=0, tier_alias="MEM", medium="MEM", capacity_bytes=100)])
-        self.changes = 0
-        self.never_free: set[int] = set()
-
-    def change_master_pins(self, pinned: Collection[InodeId], unpinned: Collection[InodeId]) -> None:
-        assert not self.never_free.intersection(unpinned), "a file that was pinned all the time lost its pin"
-        self.changes += len(pinned) + len(unpinned)
-        self.store.change_master_pins(pinned, unpinned)
-
-    def release_creation_pins(self, file_ids: Collection[InodeId]) -> None:
-        self.store.release_creation_pins(file_ids)
-
-    def pins(self) -> set[int]:
-        return {one for group in self.store.master_pins.missing_in(FileIds()) for one in group}
 
 
 def worker_of(master: Master) -> tuple[PinList, Link, Blocks]:

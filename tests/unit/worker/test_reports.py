@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, InvariantViolated, NotFound, Unavailable
-from pyalluxio.ids import BlockId, SessionId, block_id, file_id
+from pyalluxio.ids import block_id, file_id
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs import CreateOptions, Ufs, UfsWriter, fingerprint
 from pyalluxio.ufs.local.local import LocalUfs
@@ -20,7 +20,6 @@ from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, persist_path
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as files_pb
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
-from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.masters import heartbeat as heartbeat_module
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
@@ -30,28 +29,12 @@ from pyalluxio.worker.masters.reporting import BURST_BLOCKS, REREGISTER_WAIT_S, 
 from pyalluxio.worker.masters.writers_pins import ASK_AFTER_S, ASK_AGAIN_S, UNFINISHED_S_MAX
 from pyalluxio.worker.metrics import BYTES_READ_REMOTE, BYTES_WRITTEN_PER_UFS, WorkerMetrics
 from pyalluxio.worker.status import WorkerStatus
-from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.shared_folder import SharedFolder
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.fake_master import FakeMaster, running_master
-
-WRITER = SessionId(5)
-A, B, C = block_id(1, 0), block_id(1, 1), block_id(2, 0)
-ADDRESS = common_pb2.WorkerNetAddress(host="w", rpcPort=1, dataPort=1, webPort=2)
-QUICK = ReportSettings(interval_s=0.01, rpc_timeout_s=5)
-
-
-def open_blocks(path: Path, capacity: int = 1000) -> LocalBlocks:
-    return LocalBlocks.open(
-        [TierDirectory(DirectorySpec(0, "MEM", "MEM", capacity), f"{path}/alluxioworker")], ".tmp_blocks", 1024
-    )
-
-
-async def put(blocks: LocalBlocks, block: BlockId, data: bytes, pin: bool = False) -> CommittedBlock:
-    Path(await blocks.create(WRITER, block, len(data), pin=pin)).write_bytes(data)
-    return await blocks.commit(WRITER, block)
+from tests.support.worker.reporting import ADDRESS, QUICK, A, B, C, in_background, open_blocks, put, reported
 
 
 @asynccontextmanager
@@ -64,20 +47,6 @@ async def reporting(
         yield master, link, blocks, reporter
         await reporter.close()
     blocks.close()
-
-
-@asynccontextmanager
-async def in_background(coroutine: Any) -> AsyncIterator[asyncio.Task[None]]:
-    task = asyncio.create_task(coroutine)
-    try:
-        yield task
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
-
-
-def reported(messages: list[Any], name: str) -> list[int]:
-    return [block for message in messages for entry in getattr(message, name) for block in entry.value.blockId]
 
 
 async def test_registration_reports_every_block_once(tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ from pyalluxio.worker.store import DirectorySpec
 from pyalluxio.worker.store.shares import Rules
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
-from tests.unit.worker.test_local_blocks import open_at, put
+from tests.support.worker.local_blocks import open_at, put
 
 MB = 1 << 20
 DATA = random.Random(41).randbytes(3 * MB)

@@ -16,7 +16,7 @@ from pyalluxio.worker.store.accounts import Priority
 from pyalluxio.worker.store.saved_policy import restore, saved
 from pyalluxio.worker.store.shares import Quota, Rules
 from tests.support.cache_traces import LOADS, Loads, Use, hit_percent
-from tests.unit.worker.test_policy import MB, new_store
+from tests.support.worker.stores import MB, new_store
 
 SESSION, BLOCKS = SessionId(1), 60
 TEAM = "/team"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -18,7 +17,6 @@ from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId, block_id
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import block_worker_pb2 as pb
-from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.masters.peers import Peers
 from pyalluxio.worker.masters.spare_replicas import SpareReplicas
@@ -28,10 +26,10 @@ from pyalluxio.worker.store import Role, heat
 from pyalluxio.worker.store.heat import Heat
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader
 from tests.support.waiting import until
-from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
+from tests.support.worker.harness import WorkerUnderTest, running_worker
+from tests.support.worker.spare_replicas import DATA, fetched_bytes, load, request_spare, stored
 
 MB = 1 << 20
-DATA = random.Random(1).randbytes(100_000)
 A, B, C, D = (block_id(number, 0) for number in range(1, 5))
 
 
@@ -56,34 +54,9 @@ async def worker(tmp_path: Path) -> AsyncIterator[WorkerUnderTest]:
         yield running
 
 
-async def load(worker: WorkerUnderTest, *block_ids: int) -> None:
-    for one in block_ids:
-        block = pb.Block(block_id=one, length=len(DATA), ufs_path=f"{worker.ufs}/file", mountId=MOUNT_ID)
-        request = pb.LoadRequest(blocks=[block], options=pb.UfsReadOptions(tag="t", position_short=False))
-        assert (await worker.unary("Load", request)).status == pb.SUCCESS
-
-
-def stored(worker: WorkerUnderTest) -> dict[str, Any]:
-    return {"ufs_path": f"{worker.ufs}/file", "block_size": len(DATA), "mountId": MOUNT_ID}
-
-
-async def request_spare(worker: WorkerUnderTest, source: WorkerUnderTest, block: int, **fields: Any) -> None:
-    """Return when the worker has carried out the request."""
-    request = pb.CacheRequest(
-        block_id=block, length=len(DATA), source_host="127.0.0.1", source_port=source.server.port, **fields
-    )
-    setattr(request, "async", True)
-    await worker.unary("Cache", request)
-    await until(lambda: not worker.metrics.active_caching)
-
-
 def spares(worker: WorkerUnderTest) -> dict[int, bool]:
     """Return for each cached block whether it is a spare replica."""
     return {block.block_id: block.role is Role.REPLICA for block in worker.blocks.store.blocks()}
-
-
-def fetched_bytes(worker: WorkerUnderTest) -> int:
-    return sum(value for (name, _), value in worker.metrics.values().items() if name == counters.BYTES_READ_PER_UFS)
 
 
 async def test_a_spare_replica_takes_free_space_and_is_evicted_first(

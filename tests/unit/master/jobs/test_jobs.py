@@ -20,9 +20,9 @@ from pyalluxio.master.state.features import HIGHEST
 from pyalluxio.master.state.tx import JOB_PROGRESS, JOBS, LOAD_JOBS
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from tests.support.master.loading_workers import Workers, ended, report, stored_files, submit, workers
 from tests.support.master.master_harness import OWNER, Disk, Harness, eventually, settle
 from tests.support.waiting import until
-from tests.unit.master.jobs.test_loads import Workers, ended, report, stored_files, submit, workers
 
 __all__ = ["workers"]
 

@@ -14,22 +14,10 @@ from pyalluxio.master.jobs.load.load_job import LoadJob
 from pyalluxio.master.jobs.scheduling import task_queue
 from pyalluxio.master.jobs.scheduling.scheduler import PAUSE_MS, Limits, Scheduler
 from pyalluxio.master.jobs.scheduling.task_queue import Refusal
+from tests.support.master.load_jobs import find, job_with
 
 LIMITS = Limits(batch_blocks=2, batches_per_worker=1)
 REFUSED = Refusal("it is gone", 5)
-
-
-def job_with(job_id: str, count: int, *, user: str = "ann", length: int = 10, verifies: bool = False) -> LoadJob:
-    """Return a job that has found files of one block each."""
-    job = LoadJob(job_id, user, None, verifies, 0)
-    find(job, count, length)
-    return job
-
-
-def find(job: LoadJob, count: int, length: int = 10) -> None:
-    for number in range(count):
-        path = f"/{job.job_id}/{number}"
-        job.found(FilePart(path, path, (Block(number, length, 0, 1, path, path),)))
 
 
 def load_all(scheduler: Scheduler, now_ms: int = 0, refused: frozenset[int] = frozenset()) -> list[tuple[str, int]]:

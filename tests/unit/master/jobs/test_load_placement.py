@@ -8,7 +8,7 @@ from pyalluxio.client.file_info import WorkerAddress, WorkerInfo
 from pyalluxio.client.ownership import ranked
 from pyalluxio.master.jobs.load.load_job import LoadJob
 from pyalluxio.master.jobs.scheduling.task_queue import Candidate
-from tests.unit.master.jobs.test_load_job import job_with
+from tests.support.master.load_jobs import job_with
 
 
 def candidates(*capacities: int, silent: int = -1) -> list[Candidate]:

@@ -18,8 +18,8 @@ from pyalluxio.master.metastore.snapshots import Snapshot
 from pyalluxio.raft.messages import Configuration
 from pyalluxio.retry import RetryPolicy
 from tests.support.master.snapshot_chunks import chunks
+from tests.support.master.stored_state import EVERYTHING, add_block, blocks, others_snapshot
 from tests.support.waiting import until
-from tests.unit.master.metastore.test_durable_state import EVERYTHING, add_block, blocks, others_snapshot
 
 
 class FakeJournal:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,37 +12,17 @@ import pytest
 
 from pyalluxio.errors import DataLoss, InvariantViolated
 from pyalluxio.ids import Index, Term
-from pyalluxio.journal.entries import BlockInfoEntry
-from pyalluxio.master.commit.applied import CONFIGURATION, configuration_bytes, read_applied, write_applied
+from pyalluxio.master.commit.applied import CONFIGURATION, configuration_bytes, read_applied
 from pyalluxio.master.metastore import snapshot_policy
 from pyalluxio.master.metastore.durable_state import DurableState
-from pyalluxio.master.metastore.snapshots import Chunk, Snapshot, Snapshots
+from pyalluxio.master.metastore.snapshots import Chunk, Snapshots
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.metastore.store_marker import StoreMarker
-from pyalluxio.master.state.apply import apply
-from pyalluxio.master.state.tx import BLOCKS, META
-from pyalluxio.raft.messages import Configuration, Entry, EntryKind, LogPosition, Peer, PeerId
+from pyalluxio.master.state.tx import META
+from pyalluxio.raft.messages import Configuration, LogPosition, Peer, PeerId
 from tests.support.master.snapshot_chunks import chunks
+from tests.support.master.stored_state import EVERYTHING, add_block, blocks, others_snapshot, reboot
 from tests.support.waiting import until
-
-
-def add_block(store: LmdbStore, number: int) -> None:
-    tx = store.begin()
-    apply(tx, number, BlockInfoEntry(block_id=number, length=10 + number))
-    write_applied(tx, Entry(term=Term(1), index=Index(number), kind=EntryKind.DATA, data=b""))
-    tx.commit()
-
-
-def blocks(store: LmdbStore) -> dict[int, int]:
-    with store.read() as view:
-        return dict(view.scan(BLOCKS))
-
-
-def reboot(folder: Path) -> None:
-    """Make the marker look as if it was written before the machine last went down."""
-    marker = folder / "marker.json"
-    content = json.loads(marker.read_text())
-    marker.write_text(json.dumps({**content, "boot_id": "another"}))
 
 
 def test_orderly_stop_keeps_the_state(tmp_path: Path) -> None:
@@ -148,22 +127,6 @@ async def test_log_is_shortened_behind_a_snapshot(tmp_path: Path, monkeypatch: p
 
 
 # --- another state in its place ------------------------------------------------------------------------------------
-
-
-def others_snapshot(tmp_path: Path, state: DurableState) -> Snapshot:
-    """Receive a snapshot of a master that is further on: blocks 10, 11 and 12."""
-    other = DurableState(tmp_path / "other")
-    store = other.open()
-    for number in range(13):
-        add_block(store, number)
-    receiving = state.snapshots.receive()
-    for chunk in chunks(other.take_snapshot(), size_bytes=10_000):
-        receiving.write(chunk)
-    other.close()
-    return receiving.finish()
-
-
-EVERYTHING = {number: 10 + number for number in range(13)}
 
 
 async def test_snapshot_takes_the_place_of_the_state(tmp_path: Path) -> None:

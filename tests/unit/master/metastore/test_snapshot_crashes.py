@@ -19,8 +19,8 @@ from pyalluxio.master.metastore.paced_writes import Pace, write_paced
 from pyalluxio.master.metastore.snapshots import Snapshot, Snapshots, copy_of
 from pyalluxio.master.state.tx import TEXTS
 from tests.support.master.snapshot_chunks import chunks
+from tests.support.master.stored_state import add_block, blocks, reboot
 from tests.support.waiting import until
-from tests.unit.master.metastore.test_durable_state import add_block, blocks, reboot
 
 
 class PowerCut(Exception):

@@ -13,7 +13,7 @@ from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.state_at_rest import StateAtRest
 from pyalluxio.master.state.tx import META
 from pyalluxio.raft.messages import Configuration, LogPosition, Peer
-from tests.unit.master.metastore.test_durable_state import add_block, reboot
+from tests.support.master.stored_state import add_block, reboot
 
 MEMBERS = Configuration((Peer.at("m1:19200"), Peer.at("m2:19200")))
 

@@ -17,7 +17,7 @@ from pyalluxio.master.metastore.store import READERS_MAX, LmdbStore, LmdbTx
 from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
 from pyalluxio.master.state.tx import BLOCKS, COUNTERS, EDGES, INODES, MOUNTS, TEXTS, StoreFailed
-from tests.contract.test_tx import inode
+from tests.support.master.inodes import inode
 
 SMALL = 1 << 24
 

@@ -12,9 +12,8 @@ from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.freshness.sync_times import END
 from tests.support.master.master_harness import Harness
-from tests.support.master.memory_bucket import MemoryBucket
+from tests.support.master.memory_bucket import MemoryBucket, methods
 from tests.support.waiting import until
-from tests.unit.master.namespace.test_max_age import methods
 
 
 async def ask_for(master: Harness, keys: list[str]) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections import Counter
 from typing import Any
 
 import pytest
@@ -16,7 +15,7 @@ from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, Disk, Harness
-from tests.support.master.memory_bucket import MemoryBucket
+from tests.support.master.memory_bucket import MemoryBucket, methods
 from tests.support.scale import rounds
 from tests.support.waiting import until
 
@@ -74,10 +73,6 @@ async def batch(master: Harness, path: str, after: str, size: int) -> list[str]:
 
 async def set_for_path(master: Harness, path: str, properties: dict[str, str]) -> None:
     await StorePathConfiguration(master.store, master.master).add_path_properties(path, properties)
-
-
-def methods(bucket: MemoryBucket) -> Counter[str]:
-    return Counter(request.split()[0] for request in bucket.taken())
 
 
 def tree_of(buckets: dict[str, MemoryBucket]) -> dict[str, int]:

@@ -11,8 +11,8 @@ from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.errors import FileAlreadyExists, FileReplaced, Unimplemented
 from pyalluxio.master.state.tx import INODES
 from tests.support.client.master_in_process import Files
+from tests.support.master.dying import dying
 from tests.support.master.master_harness import Disk, Harness, plain
-from tests.unit.master.commit.test_whole_changes import dying
 
 
 async def written(cluster: Harness, file_id: int, data: bytes) -> NewFile:

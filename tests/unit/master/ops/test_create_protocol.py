@@ -13,10 +13,10 @@ from pyalluxio.master.persist import leases
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
 from tests.support.master.master_harness import CACHE_THROUGH, Disk, Harness
+from tests.support.master.publishing import BEGIN, DATA, END, is_waiting, publish, step
+from tests.support.master.whole_files import identified
 from tests.support.storage import memory_ufs
 from tests.support.waiting import until
-from tests.unit.master.ops.test_create_whole_file import identified
-from tests.unit.master.persist.test_publications import BEGIN, DATA, END, is_waiting, publish, step
 
 SMALL = {"lengthBytes": len(DATA)}
 REPEATABLE = {**SMALL, "mayBeDeferred": True}

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from itertools import count
-from typing import Any
 
 import pytest
 
@@ -16,17 +14,10 @@ from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest, CommitBlockPRequest
 from pyalluxio.wire.server.handlers import Call
 from tests.support.master.master_harness import ASYNC_THROUGH, MUST_CACHE, OWNER, Disk, Harness, settle
+from tests.support.master.whole_files import identified, pass_time, prepared
 from tests.support.waiting import until
 
 LENGTHS = (10, 10, 5)
-NUMBERS = count(1000)
-
-
-def identified(options: Any) -> Any:
-    options.commonOptions.operationId.mostSignificantBits = next(NUMBERS)
-    options.commonOptions.operationId.leastSignificantBits = next(NUMBERS)
-    options.commonOptions.ttl = -1
-    return options
 
 
 class Writer:
@@ -83,21 +74,6 @@ class Writer:
             *(True, sum(LENGTHS), -1),
             *(self.block_ids, [1] * len(LENGTHS)),
         )
-
-
-async def prepared(cluster: Harness) -> int:
-    """Make the directory, and return the id of a worker."""
-    await cluster.mkdir("/d")
-    return await cluster.worker()
-
-
-async def pass_time(cluster: Harness, worker_id: int, duration_ms: float) -> None:
-    """Let the block master do its work for so long, with a worker that keeps reporting."""
-    blocks = cluster.master.block_master
-    for _ in range(int(duration_ms) // 10_000 + 1):
-        cluster.clock.ms += 10_000
-        blocks.registry.live(worker_id).last_contact_ms = cluster.clock.ms
-        await blocks.look_around()
 
 
 @pytest.mark.parametrize("old", [None, "cached", "stored"])

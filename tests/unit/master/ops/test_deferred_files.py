@@ -13,8 +13,8 @@ from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import BlockHeartbeatPRequest, CommitBlockPRequest, NotifyWorkerIdPRequest
 from tests.support.master.block_master_fakes import first_message, net_address, stream_of
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, MUST_CACHE, OWNER, Disk, Harness
+from tests.support.master.whole_files import identified, pass_time, prepared
 from tests.support.waiting import until
-from tests.unit.master.ops.test_create_whole_file import identified, pass_time, prepared
 
 
 class Writer:

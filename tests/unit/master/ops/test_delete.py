@@ -16,7 +16,6 @@ from pyalluxio.errors import (
 )
 from pyalluxio.journal.entries import (
     PERSISTED,
-    AddMountPointEntry,
     AddSyncPointEntry,
     DeleteBlockEntry,
     DeleteFileEntry,
@@ -31,6 +30,7 @@ from pyalluxio.master.ops import delete
 from pyalluxio.master.ops.delete import DeleteRequest, UfsOutcome
 from pyalluxio.master.ops.ufs_steps import DeleteDirectory, DeleteFile, ListAll, StepResult, UfsResults
 from pyalluxio.master.state.effects import FreeBlocks, MountRemoved
+from tests.support.master.mounts import mount
 from tests.support.master.namespace import Namespace
 
 
@@ -40,15 +40,6 @@ def persist(namespace: Namespace, *paths: str) -> None:
         namespace.emit(UpdateInodeEntry(info.file_id, persistence_state=PERSISTED))
         if not info.is_directory:
             namespace.emit(UpdateInodeFileEntry(info.file_id, completed=True))
-
-
-def mount(namespace: Namespace, path: str, *, read_only: bool = False) -> None:
-    info = namespace.directory(path)
-    namespace.emit(
-        UpdateInodeDirectoryEntry(info.file_id, mount_point=True),
-        UpdateInodeEntry(info.file_id, persistence_state=PERSISTED),
-        AddMountPointEntry(path, f"s3://bucket{path}", 77, read_only, False),
-    )
 
 
 REFUSED = {

@@ -18,8 +18,8 @@ from tests.support.master.master_harness import (
     Harness,
     settle,
 )
-from tests.unit.master.ops.test_overwrite import overwrite, stored, take_place
-from tests.unit.master.persist.test_publications import BEGIN, END, publish, step
+from tests.support.master.overwrites import overwrite, stored, take_place
+from tests.support.master.publishing import BEGIN, END, publish, step
 
 THEIRS = "/data/d/f"
 

@@ -14,8 +14,8 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 from tests.support.master.master_harness import OWNER, Disk, Harness, eventually
+from tests.support.master.overwrites import overwrite, take_place
 from tests.support.waiting import until_answered
-from tests.unit.master.ops.test_overwrite import overwrite, take_place
 
 MINUTE_MS = 60_000
 

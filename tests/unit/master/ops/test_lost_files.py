@@ -15,10 +15,9 @@ from pyalluxio.processes.master.master_gauges import own_counters
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, DAY_MS, Disk, Harness
+from tests.support.master.overwrites import OLD, STORED, files, replaced, take_place
+from tests.support.master.periodic_checks import checks
 from tests.support.waiting import until
-from tests.unit.master.ops.test_older_version import OLD, STORED, files, replaced
-from tests.unit.master.ops.test_overwrite import take_place
-from tests.unit.master.test_shell_periodic import checks
 
 NEVER = messages.NEVER
 

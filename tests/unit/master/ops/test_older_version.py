@@ -9,40 +9,13 @@ import pytest
 
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, MUST_CACHE, Disk, Harness, settle
-from tests.unit.master.ops.test_overwrite import stored, take_place
-
-OLD, NEW = b"old..", b"newer"  # of one length, by which a storage cannot tell them apart
-STORED = "/data/d/f"
-
-
-async def replaced(cluster: Harness, path: str = "/d/f") -> tuple[int, int]:
-    """Replace a stored file; return the worker that has the new one and is to store it, and the file."""
-    await cluster.through_file(path, OLD)
-    worker = await cluster.worker()
-    await cluster.heartbeat(worker)
-    return worker, await replace_again(cluster, worker, path)
-
-
-async def replace_again(cluster: Harness, worker: int, path: str = "/d/f", *, beside: bool = True) -> int:
-    new = await cluster.create(path, write_type=ASYNC_THROUGH, overwrite=True, replaceWhenComplete=beside)
-    await cluster.block(new.path, worker, len(NEW))
-    soon = messages.ScheduleAsyncPersistencePOptions(persistenceWaitTime=0)
-    await cluster.complete(new.path, fileId=new.fileId, asyncPersistOptions=soon)
-    if new.path != path:
-        await take_place(cluster, new.path, path)
-    await cluster.heartbeat(worker)
-    file_id: int = new.fileId
-    return file_id
+from tests.support.master.overwrites import NEW, OLD, STORED, files, replace_again, replaced, stored, take_place
 
 
 async def publish(cluster: Harness, worker: int, file_id: int) -> None:
     """Let the worker store the new version, and the master give it its name."""
     await cluster.ufs.put(cluster.temp_path(file_id), NEW)
     await cluster.heartbeat(worker, [file_id])
-
-
-def files(disk: Disk) -> list[str]:
-    return [path for path in disk.ufs.paths() if path.count("/") > 1 and "persistence" not in path]
 
 
 async def test_the_stored_version_stays_until_the_new_one_is_stored() -> None:

@@ -11,23 +11,8 @@ from pyalluxio.path import is_temporary, without_mark
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
-from tests.support.master.master_harness import CACHE_THROUGH, DAY_MS, MUST_CACHE, OWNER, Disk, Harness
-from tests.support.master.master_harness import plain as plain_path
-
-
-async def overwrite(cluster: Harness, path: str, **options: Any) -> Any:
-    return await cluster.create(path, overwrite=True, replaceWhenComplete=True, **options)
-
-
-async def take_place(cluster: Harness, source: str, path: str, ttl: int = -1, **options: Any) -> None:
-    common = messages.FileSystemMasterCommonPOptions(ttl=ttl)
-    await cluster.rename(source, path, replaceFile=True, commonOptions=common, **options)
-
-
-async def stored(cluster: Harness, info: Any, data: bytes) -> None:
-    """Write a file through and complete it."""
-    await cluster.ufs.put(plain_path(info.ufsPath), data)
-    await cluster.complete(info.path, ufsLength=len(data), fileId=info.fileId)
+from tests.support.master.master_harness import CACHE_THROUGH, DAY_MS, MUST_CACHE, OWNER, Disk
+from tests.support.master.overwrites import overwrite, stored, take_place
 
 
 @pytest.mark.parametrize("write_type", [MUST_CACHE, CACHE_THROUGH])

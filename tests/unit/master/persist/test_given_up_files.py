@@ -15,10 +15,10 @@ from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, THROUGH, Disk, Harness
 from tests.support.master.master_harness import plain as plain_path
+from tests.support.master.overwrites import overwrite, stored, take_place
+from tests.support.master.periodic_checks import checks
+from tests.support.master.publishing import BEGIN, DATA, END, publish, step
 from tests.support.waiting import until, until_answered
-from tests.unit.master.ops.test_overwrite import overwrite, stored, take_place
-from tests.unit.master.persist.test_publications import BEGIN, DATA, END, publish, step
-from tests.unit.master.test_shell_periodic import checks
 
 STORED = ["/data", "/data/d", "/data/d/f"]
 

@@ -9,8 +9,8 @@ from pyalluxio.master.persist import held_files
 from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.persist_queue import PersistQueue
 from pyalluxio.master.state.effects import PersistFile
+from tests.support.master.mounts import mount
 from tests.support.master.namespace import Namespace
-from tests.unit.master.ops.test_delete import mount
 
 WAIT_MS, CAPACITY_BYTES = 1000, 100
 

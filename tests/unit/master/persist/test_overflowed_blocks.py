@@ -12,8 +12,8 @@ from pyalluxio.wire.gen import block_master_pb2 as block_messages
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 from tests.support.master.master_harness import ASYNC_THROUGH, OWNER, Disk, Harness
+from tests.support.master.persisting import persisted
 from tests.support.waiting import until
-from tests.unit.master.persist.test_shell_persistence import persisted
 
 FOLDER = overflow_folder("/data")
 

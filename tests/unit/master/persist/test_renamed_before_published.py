@@ -6,7 +6,7 @@ import asyncio
 
 from pyalluxio.errors import UfsError
 from tests.support.master.master_harness import Disk, settle
-from tests.unit.master.persist.test_shell_persistence import ordered, state
+from tests.support.master.persisting import ordered, state
 
 
 async def test_a_failure_at_the_new_path_keeps_the_file_in_the_queue() -> None:

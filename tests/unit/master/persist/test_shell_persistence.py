@@ -19,9 +19,9 @@ from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 from tests.support.master.master_harness import Disk, Harness, MemoryStorage, eventually, plain, settle
+from tests.support.master.persisting import NEVER, ordered, persisted, state
 from tests.support.waiting import until
 
-NEVER = messages.NEVER
 CALL = Call(Identity("root", "root"))
 
 
@@ -30,20 +30,6 @@ def soon(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Let the master look for work of its own at once."""
     monkeypatch.setattr(persistence, "CHECK_INTERVAL_S", 0.005)
     yield
-
-
-async def ordered(cluster: Harness, path: str, **options: object) -> tuple[int, int]:
-    """Make a file that a worker was ordered to write; returns the worker and the file."""
-    worker = await cluster.worker()
-    await cluster.heartbeat(worker)
-    info = await cluster.cached_file(path, [worker], persist_wait_ms=0, **options)
-    assert await cluster.heartbeat(worker) == {info.fileId: list(info.blockIds)}
-    await cluster.ufs.put(cluster.temp_path(info.fileId), b"12345")
-    return worker, info.fileId
-
-
-async def state(cluster: Harness, path: str) -> str:
-    return (await cluster.status(path, load=NEVER)).persistenceState  # type: ignore[no-any-return]
 
 
 # --- by a worker ---------------------------------------------------------------------------------------------------
@@ -428,10 +414,6 @@ class Writer:
             self.failures -= 1
             raise UfsError("The storage is down.")
         await self._storage.put(plain(task.temp_ufs_path), b"\0" * sum(length for _, length in task.blocks))
-
-
-async def persisted(cluster: Harness, path: str) -> None:
-    await eventually(lambda: state(cluster, path), "PERSISTED")
 
 
 async def test_only_official_workers_hold_it() -> None:

@@ -12,7 +12,7 @@ from pyalluxio.master.persist import leases
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import CACHE_THROUGH, Disk, Harness, _operation, eventually
-from tests.unit.master.persist.test_publications import BEGIN, END, is_waiting, step
+from tests.support.master.publishing import BEGIN, END, is_waiting, step
 
 PATH, KEY = "/d/f", "/data/d/f"
 NEW = b"new content"

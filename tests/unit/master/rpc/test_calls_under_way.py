@@ -10,8 +10,8 @@ from pyalluxio.wire.gen import job_master_pb2 as jobs
 from pyalluxio.wire.methods import method
 from tests.support.master.block_master_fakes import CALL
 from tests.support.master.master_harness import OWNER
+from tests.support.master.served_calls import serving
 from tests.support.waiting import until
-from tests.unit.master.rpc.test_leader_calls import serving
 
 
 async def test_a_change_that_waits_for_the_quorum() -> None:

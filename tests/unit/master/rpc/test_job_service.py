@@ -18,9 +18,9 @@ from pyalluxio.wire.gen.own_jobs_pb2 import OwnJob
 from pyalluxio.wire.java import job_configs
 from pyalluxio.wire.java.job_configs import LoadCliConfig, MigrateCliConfig, NoopPlanConfig, PersistConfig
 from tests.support.master.block_master_fakes import CALL
+from tests.support.master.loading_workers import Workers, stop, stored_files, submit, workers
 from tests.support.master.master_harness import Disk, Harness
-from tests.unit.master.jobs.test_loads import Workers, stop, stored_files, submit, workers
-from tests.unit.master.persist.test_shell_persistence import ordered
+from tests.support.master.persisting import ordered
 
 __all__ = ["workers"]
 

@@ -27,8 +27,8 @@ from pyalluxio.wire.auth.users import Terms, from_text, terms_of, text_of, with_
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import TtlAction
 from pyalluxio.wire.server.handlers import Call
+from tests.support.master.loading_workers import Workers, stored_files, workers
 from tests.support.master.master_harness import OWNER, THROUGH, Disk, Harness, eventually, new_storage
-from tests.unit.master.jobs.test_loads import Workers, stored_files, workers
 
 __all__ = ["workers"]
 
