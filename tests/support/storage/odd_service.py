@@ -12,14 +12,19 @@ becomes of them. Everything else reaches the real server unchanged.
 from __future__ import annotations
 
 import http.client
+import socket
+import ssl
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
+from tests.support.certificates import Files
+
 TIMEOUT_S = 60.0
+_TLS_HANDSHAKE = b"\x16"
 # They describe one connection, and there are two.
 _OF_A_CONNECTION = {"connection", "keep-alive", "transfer-encoding", "content-length", "expect", "te", "trailer"}
 
@@ -79,6 +84,7 @@ class OddService:
     def __init__(self, upstream: str) -> None:
         self.endpoint = ""
         self.requests: list[Request] = []
+        self.tunnels: list[Request] = []
         self._upstream = urlsplit(upstream)
         self._rules: list[_Rule] = []
         self._lock = threading.Lock()
@@ -124,10 +130,15 @@ class OddService:
 
 
 @contextmanager
-def odd_service(upstream: str) -> Iterator[OddService]:
-    """Run one in front of the server at `upstream`, an address on this machine."""
+def odd_service(upstream: str, *, tls: Files | None = None) -> Iterator[OddService]:
+    """Run one in front of the server at `upstream`, an address on this machine.
+
+    It is also an HTTP proxy that answers for every host itself, so a test can use any host name without contacting it.
+
+    tls  its certificate for clients that begin with TLS, directly or in a tunnel
+    """
     service = OddService(upstream)
-    server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(service))
+    server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(service, tls))
     server.daemon_threads = True  # one that waits for a test must not outlive it
     service.endpoint = f"http://127.0.0.1:{server.server_port}"
     running = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, name="odd service")
@@ -140,10 +151,33 @@ def odd_service(upstream: str) -> Iterator[OddService]:
         server.socket.close()
 
 
-def _handler(service: OddService) -> type[BaseHTTPRequestHandler]:
+def _handler(service: OddService, tls: Files | None) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         timeout = TIMEOUT_S
+
+        def handle(self) -> None:
+            with suppress(ssl.SSLError, ConnectionError):  # a client does not trust the certificate
+                if tls is not None and self.request.recv(1, socket.MSG_PEEK) == _TLS_HANDSHAKE:
+                    self._handle_with_tls()
+                else:
+                    super().handle()
+
+        def do_CONNECT(self) -> None:
+            service.tunnels.append(
+                Request("CONNECT", self.path, {name.lower(): text for name, text in self.headers.items()})
+            )
+            self.send_response_only(200)
+            self.end_headers()
+            self._handle_with_tls()
+
+        def _handle_with_tls(self) -> None:
+            assert tls is not None, "a tunnel needs a certificate"
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(tls.certificate, tls.key)
+            with context.wrap_socket(self.request, server_side=True) as self.request:
+                self.setup()
+                super().handle()
 
         def _serve(self) -> None:
             headers = {name.lower(): text for name, text in self.headers.items()}

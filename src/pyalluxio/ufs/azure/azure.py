@@ -15,7 +15,7 @@ import logging
 import re
 import time
 from collections.abc import AsyncIterator, Mapping
-from functools import partial
+from functools import cache, partial
 from typing import Any, BinaryIO
 from urllib.parse import unquote, urlsplit
 
@@ -38,13 +38,12 @@ from pyalluxio.ufs.azure.uploads import BlobWriter
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import metadata_names
 from pyalluxio.ufs.objects.http_connections import Refused
+from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.object_errors import code_of
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
-    READ_TIMEOUT_S,
     UPLOADED_BYTES,
     ObstoreObjects,
-    client_options,
     stored,
     upload_timeout_s,
 )
@@ -83,7 +82,8 @@ class AzureObjects(ObstoreObjects):
         # With other credentials only obstore can sign every name.
         self._sends_checksums = not settings.config.keys().isdisjoint(("account_key", "client_secret"))
         self._has_real_directories: bool | None = None  # not known yet
-        self._requests = AzureRequests(settings.container, self._opened)
+        self._network = cache(partial(Network.of_environment, settings.config["endpoint"]))
+        self._requests = AzureRequests(settings.container, self._opened, self._network)
         address = f"{settings.config['endpoint']}/{settings.container}"
         self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, self._end_copy, address)
 
@@ -104,7 +104,7 @@ class AzureObjects(ObstoreObjects):
         return AzureStore(
             container,
             config=config,
-            client_options=client_options(read_timeout_s or self._read_timeout_s),
+            client_options=self._network().client_options(read_timeout_s or self._read_timeout_s),
             retry_config=retries,
         )
 

@@ -21,8 +21,8 @@ from http import HTTPStatus
 from typing import Any, BinaryIO
 from urllib.parse import quote, urlencode, urlsplit
 
-from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, Refused, connections
-from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S
+from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, Connections, Refused
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.unusual_keys import quoted
 
 VERSION = "2021-12-02"
@@ -41,7 +41,8 @@ class AzureRequests:
     open_store  returns obstore's store for a container and a path above it; an empty container stands for a slash
     """
 
-    def __init__(self, container: str, open_store: Callable[[str, str], Any]) -> None:
+    def __init__(self, container: str, open_store: Callable[[str, str], Any], network: Callable[[], Network]) -> None:
+        self._network = network
         self._container = container
         self._open_store = open_store
         self._pool: Any = None
@@ -113,7 +114,7 @@ class AzureRequests:
         known = store.config
         address = f"{known['endpoint']}/{self._container}{f'/{quoted(key)}' if key else ''}"
         if self._pool is None:
-            self._pool = connections(urlsplit(known["endpoint"]))
+            self._pool = Connections(self._network())
         if known.get("skip_signature") in (True, "true"):
             headers = {**headers, "x-ms-version": VERSION}
         elif account_key := known.get("account_key"):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 from collections.abc import AsyncIterator
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from pyalluxio.conf import Configuration
@@ -18,14 +18,13 @@ from pyalluxio.ufs.gcs.requests import GcsRequests
 from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsChecksums, UnsortedListing
 from pyalluxio.ufs.objects.hedged_requests import LISTING
 from pyalluxio.ufs.objects.md5_check import md5_of_bytes
+from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.object_errors import NotOffered, Place, listed
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
     PAGE_KEYS,
-    READ_TIMEOUT_S,
     UPLOADED_BYTES,
     ObstoreObjects,
-    client_options,
     upload_timeout_s,
 )
 from pyalluxio.ufs.s3.settings import ANONYMOUS, gcs_endpoint, mode
@@ -43,6 +42,7 @@ class GcsObjects(ObstoreObjects):
         self._bucket = bucket
         self._account = conf.text_or_none(ACCOUNT)
         self._endpoint = gcs_endpoint(conf)
+        self._network = cache(partial(Network.of_environment, self._endpoint))
         self._is_anonymous = conf.boolean(ANONYMOUS)
         suffix = "alluxio.underfs.gcs.directory.suffix"
         if conf.text_or_none(suffix) not in (None, "/"):
@@ -57,7 +57,7 @@ class GcsObjects(ObstoreObjects):
         permissions = Permissions("", "", mode(conf, "alluxio.underfs.gcs.default.mode"))
         super().__init__("gcs", place, self._open, permissions, self._open_patiently, self._open_once)
         self._unusual_keys = self._keys = GcsRequests(
-            self._endpoint, place, None if self._is_anonymous else self._opened
+            self._endpoint, place, None if self._is_anonymous else self._opened, self._network
         )
 
     def _open(self) -> Any:
@@ -77,7 +77,9 @@ class GcsObjects(ObstoreObjects):
             config["skip_signature"] = True
         elif self._account:
             config["application_credentials"] = self._account
-        return GCSStore(bucket, config=config, client_options=client_options(read_timeout_s), retry_config=retries)
+        return GCSStore(
+            bucket, config=config, client_options=self._network().client_options(read_timeout_s), retry_config=retries
+        )
 
     async def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
         """Raises UnsortedListing if the credentials allow only the listings of obstore, which leave out markers."""

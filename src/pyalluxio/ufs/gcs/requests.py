@@ -10,12 +10,13 @@ from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import quote, unquote_plus, urlencode, urlsplit
+from urllib.parse import quote, unquote_plus, urlencode
 from xml.etree import ElementTree as ET
 
 from pyalluxio.errors import AlreadyExists, UfsFileDoesNotExist
 from pyalluxio.ufs.interface import UfsChecksums
-from pyalluxio.ufs.objects.http_connections import Refused, connections
+from pyalluxio.ufs.objects.http_connections import Connections, Refused
+from pyalluxio.ufs.objects.network import Network
 from pyalluxio.ufs.objects.object_errors import NotOffered, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
@@ -30,7 +31,10 @@ class GcsRequests(UnusualKeys):
     open_store  returns obstore's store for a URL and a bucket there; None: requests are not signed
     """
 
-    def __init__(self, endpoint: str, place: Place, open_store: Callable[[str, str], Any] | None) -> None:
+    def __init__(
+        self, endpoint: str, place: Place, open_store: Callable[[str, str], Any] | None, network: Callable[[], Network]
+    ) -> None:
+        self._network = network
         self._endpoint = endpoint
         self._place = place
         self._open_store = open_store
@@ -81,7 +85,7 @@ class GcsRequests(UnusualKeys):
     def _request(self, method: str, key: str, query: Mapping[str, str], **more: Any) -> Any:
         address = self._signed(method, key, query)
         if self._pool is None:
-            self._pool = connections(urlsplit(self._endpoint))
+            self._pool = Connections(self._network())
         answer = self._pool.request(method, address, **more)
         if answer.status == HTTPStatus.NOT_FOUND and key:
             return None

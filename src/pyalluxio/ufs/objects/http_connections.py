@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import SplitResult
-from urllib.request import getproxies, proxy_bypass
+from urllib.parse import unquote, urlsplit
 
-from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
 
 RETRIES = 3
 CONNECTIONS_MAX = 32  # that are kept open
@@ -22,15 +21,30 @@ class Refused(Exception):
         self.response = {"Error": {"Code": code}}
 
 
-def connections(endpoint: SplitResult) -> Any:
-    """Return urllib3's connections, through the proxy in the environment, like obstore's."""
+class Connections:
+    """urllib3's connections, with the authorities and proxies of a mount; for any number of threads."""
+
+    def __init__(self, network: Network) -> None:
+        self._network = network
+        self._pools = {proxy: _pool(network, proxy) for proxy in {None, *network.proxies.values()}}
+
+    def request(self, method: str, url: str, **options: Any) -> Any:
+        """Send a request to the service or to a host for its tokens, and return urllib3's response; blocks."""
+        return self._pools[self._network.proxy_for(url)].request(method, url, **options)
+
+
+def _pool(network: Network, proxy: str | None) -> Any:
     import urllib3
 
-    limits = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S)
-    retries = urllib3.Retry(
-        RETRIES, status_forcelist=_BUSY, allowed_methods=None, backoff_factor=0.5, raise_on_status=False
-    )
-    proxy = getproxies().get(endpoint.scheme)
-    if proxy and not proxy_bypass(endpoint.netloc):
-        return urllib3.ProxyManager(proxy, timeout=limits, retries=retries, maxsize=CONNECTIONS_MAX)
-    return urllib3.PoolManager(timeout=limits, retries=retries, maxsize=CONNECTIONS_MAX)
+    options: dict[str, Any] = {
+        "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S),
+        "retries": urllib3.Retry(
+            RETRIES, status_forcelist=_BUSY, allowed_methods=None, backoff_factor=0.5, raise_on_status=False
+        ),
+        "maxsize": CONNECTIONS_MAX,
+        "ca_certs": network.authorities_file(),
+    }
+    if proxy is None:
+        return urllib3.PoolManager(**options)
+    login = unquote(urlsplit(proxy).netloc.rpartition("@")[0])  # urllib3 ignores it in the URL
+    return urllib3.ProxyManager(proxy, proxy_headers=urllib3.make_headers(proxy_basic_auth=login or None), **options)

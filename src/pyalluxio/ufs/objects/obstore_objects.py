@@ -13,7 +13,6 @@ import contextlib
 import functools
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from datetime import timedelta
 from typing import Any, TypeVar
 
 import google_crc32c
@@ -35,6 +34,7 @@ from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, war
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import Md5Check
+from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import Place, listed, translated
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
@@ -42,8 +42,6 @@ from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 log = logging.getLogger(__name__)
 
-CONNECT_TIMEOUT_S = 5.0
-READ_TIMEOUT_S = 50.0
 LOWEST_BYTES_PER_S = 50_000  # of an upload to Google Cloud or Azure
 
 PART_BYTES = 16 << 20
@@ -60,21 +58,6 @@ MARKER = ".directory.alluxio.0x0000000000000000.tmp"
 _HEADERS_OF_OBSTORE = frozenset({"Storage-Class", *(name.title() for name in metadata_names.HEADERS)})
 
 _T = TypeVar("_T")
-
-
-def client_options(read_timeout_s: float = READ_TIMEOUT_S) -> Any:
-    """Return options for a store that ends requests without progress, but no others.
-
-    The default of obstore would end every transfer after 30 seconds.
-
-    read_timeout_s  silence that ends a request
-    """
-    return {
-        "allow_http": True,
-        "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S),
-        "read_timeout": timedelta(seconds=read_timeout_s),
-        "timeout": timedelta(days=1),  # for a whole transfer, whose reader may be slow
-    }
 
 
 def upload_timeout_s(length_bytes: int, read_timeout_s: float = READ_TIMEOUT_S) -> float:

@@ -13,6 +13,7 @@ import functools
 import hashlib
 import json
 import logging
+import os
 import threading
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -22,7 +23,8 @@ from typing import Any
 
 import msgspec
 
-from pyalluxio.ufs.objects.obstore_objects import CONNECT_TIMEOUT_S, SMALL_BYTES, client_options
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES
 from pyalluxio.ufs.s3 import listing as s3_listing
 from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
 
@@ -54,7 +56,7 @@ def located(settings: S3Settings) -> S3Settings:
     """Return the settings with the address of the service, which may be in the environment or `~/.aws/config`."""
     if settings.endpoint is not None and settings.is_path_style is not None:
         return settings
-    address = _client(settings, settings.region or REGION).meta.endpoint_url
+    address = _client(replace(settings, is_anonymous=True), settings.region or REGION, Network("")).meta.endpoint_url
     style = is_path_style(address) if settings.is_path_style is None else settings.is_path_style
     return replace(settings, is_path_style=style, place=msgspec.structs.replace(settings.place, address=address))
 
@@ -84,14 +86,15 @@ def address_and_region(settings: S3Settings) -> tuple[str, str]:
     with _one_at_a_time:
         configured = settings.region or _session().get_config_variable("region")
     once = replace(settings, retries=0, read_timeout_s=2 * CONNECT_TIMEOUT_S)
-    client = _client(once, configured or REGION)
+    network = _network(settings)
+    client = _client(once, configured or REGION, network)
     try:
         region = _region_of(client, settings.bucket)
     except ClientError:  # a refusal without a region; a listing of the mount's own folder may still be allowed
         region = configured or REGION
     if configured and "amazonaws.com" not in client.meta.endpoint_url:
         region = configured
-    return (client if region == client.meta.region_name else _client(once, region)).meta.endpoint_url, region
+    return (client if region == client.meta.region_name else _client(once, region, network)).meta.endpoint_url, region
 
 
 def connect(settings: S3Settings) -> Connection:
@@ -99,20 +102,32 @@ def connect(settings: S3Settings) -> Connection:
 
     settings  the result of `located`
     """
+    network = _network(settings)
     credentials = None if settings.is_anonymous else _credentials(settings)
-    client = _client(settings, settings.region or REGION)
+    client = _client(settings, settings.region or REGION, network)
     region = settings.region or _region_of(client, settings.bucket)
     if region != client.meta.region_name:
-        client = _client(settings, region)
-    patient = _client(replace(settings, read_timeout_s=max(settings.read_timeout_s, settings.copy_timeout_s)), region)
-    return Connection(_obstore(settings, region, _address_of(client, settings.bucket), credentials), client, patient)
+        client = _client(settings, region, network)
+    patient = _client(
+        replace(settings, read_timeout_s=max(settings.read_timeout_s, settings.copy_timeout_s)), region, network
+    )
+    return Connection(
+        _obstore(settings, region, _address_of(client, settings.bucket), credentials, network), client, patient
+    )
 
 
-def _client(settings: S3Settings, region: str) -> Any:
+def _network(settings: S3Settings) -> Network:
+    with _one_at_a_time:
+        bundle = os.environ.get("AWS_CA_BUNDLE") or _session().get_scoped_config().get("ca_bundle")
+    return Network.of_environment(settings.place.address, proxy=settings.proxy, aws_bundle=bundle)
+
+
+def _client(settings: S3Settings, region: str, network: Network) -> Any:
     # Imported late: it takes a third of a second and 40 MB, and is only needed for such mounts.
     from botocore import UNSIGNED
     from botocore.config import Config
 
+    proxy = network.proxy_for(network.endpoint)
     config = Config(
         signature_version=UNSIGNED if settings.is_anonymous else "s3v4",
         connect_timeout=CONNECT_TIMEOUT_S,
@@ -120,7 +135,7 @@ def _client(settings: S3Settings, region: str) -> Any:
         max_pool_connections=settings.threads,
         retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
         s3={"addressing_style": "path" if settings.is_path_style else "virtual"},
-        proxies={"http": settings.proxy, "https": settings.proxy} if settings.proxy else None,
+        proxies={"http": proxy, "https": proxy} if proxy else {},
         # Compatible services may only support the checksums that they require.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
@@ -132,6 +147,7 @@ def _client(settings: S3Settings, region: str) -> Any:
             endpoint_url=settings.endpoint,
             aws_access_key_id=settings.access_key,
             aws_secret_access_key=settings.secret_key,
+            verify=network.authorities_file(),
             config=config,
         )
     if not settings.bucket.endswith(EXPRESS):
@@ -262,7 +278,7 @@ def _credentials(settings: S3Settings) -> Any:
     return found
 
 
-def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], credentials: Any) -> Any:
+def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], credentials: Any, network: Network) -> Any:
     from botocore.credentials import RefreshableCredentials
     from obstore.store import S3Store
 
@@ -288,13 +304,10 @@ def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], crede
         options["skip_signature"] = True
     if settings.is_encrypted:
         options["server_side_encryption"] = "AES256"
-    client = client_options(settings.read_timeout_s)
-    if settings.proxy:
-        client["proxy_url"] = settings.proxy
     return S3Store(
         settings.bucket,
         config=options,
-        client_options=client,
+        client_options=network.client_options(settings.read_timeout_s),
         retry_config={
             "max_retries": settings.retries,
             "retry_timeout": timedelta(seconds=settings.request_timeout_s),
