@@ -59,6 +59,7 @@ class AlluxioError(Exception):
 
     status: ClassVar[Status] = Status.UNKNOWN
     exit_code: ClassVar[int] = 1
+    MARKS: ClassVar[tuple[str, ...]] = ()  # see `refusal_in`
     # What the client has removed from the traceback: see `client/tracebacks.py`. The first cause is the direct one.
     hidden_frames: tuple[Frame, ...] = ()
     hidden_causes: tuple[tuple[str, tuple[Frame, ...]], ...] = ()
@@ -376,8 +377,38 @@ class StorageUnavailable(Unavailable, _SystemError):
         super().__init__(text if self.MARK in text else f"{self.MARK}. {text}")
 
 
-class UfsRefused(FailedPrecondition):
-    """The under storage refuses writes: it is full or read-only. Trying another worker does not help."""
+class UfsRefused(FailedPrecondition, _SystemError):
+    """The under storage refuses writes because it is full. Trying another worker does not help."""
+
+    errno = errno.ENOSPC
+    MARKS = ("Under storage refuses writes at ",)
+
+
+class StorageRefused(_SystemError):
+    """The under storage has refused a request for good, and no other class says why.
+
+    It travels as INVALID_ARGUMENT, which clients of every version do not retry.
+    """
+
+    status = Status.INVALID_ARGUMENT
+    errno = errno.EIO
+    MARKS = ("Retrying does not help",)
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text if self.MARKS[0] in text else f"{text} {self.MARKS[0]}.")
+
+
+class ObjectArchived(PermissionDenied):
+    """An object is in an archive tier, and has to be restored before it can be read or renamed."""
+
+    MARKS = ("cannot be read or copied: restore it",)
+
+
+class ReadOnly(AccessDenied):
+    """The mount point or its under storage is read-only, for every user."""
+
+    errno = errno.EROFS
+    MARKS = (" read-only mount point", ": Read-only file system", "storage is READ_ONLY", "its mount is read-only")
 
 
 class UfsFileDoesNotExist(NotFound):
@@ -392,7 +423,9 @@ class UfsFileChanged(OutOfRange):
 
 
 class UfsAccessDenied(PermissionDenied):
-    pass
+    """The under storage denies the request to the credentials of the mount."""
+
+    MARKS = (" denies access to ",)
 
 
 # --- the wire ------------------------------------------------------------------------------------------------------
@@ -425,6 +458,10 @@ class ConfigurationError(AlluxioError):
     """A property, file or environment variable is wrong; the text says which one, where, and how to fix it."""
 
     status = Status.INVALID_ARGUMENT
+
+
+class StorageMisconfigured(StorageRefused, ConfigurationError):
+    """The address or the credentials of a mount are wrong."""
 
 
 class JournalNotFormatted(AlluxioError):
@@ -461,10 +498,31 @@ BY_STATUS: dict[Status, type[AlluxioError]] = {
 }
 
 
+# The final answers of an under storage: they reach the caller at once, and keep their class on the way.
+REFUSALS = (ReadOnly, ObjectArchived, UfsAccessDenied, UfsRefused, StorageRefused)
+
+
+def refusal_in(text: str) -> AlluxioError | None:
+    """Return `text` as the final answer of an under storage that it quotes; None if it quotes none.
+
+    The protocol of 2.9 carries only a status and a text, and reports of failed steps only a text. So each class of
+    `REFUSALS` is recognized by its `MARKS`, one of which is in each of its sentences.
+    """
+    kind = next((kind for kind in REFUSALS if any(mark in text for mark in kind.MARKS)), None)
+    return None if kind is None else _with_args(kind, (without_passwords(text),))
+
+
+def reworded(error: AlluxioError, text: str) -> AlluxioError:
+    """Return an error of the same class with another text, which should quote the old one."""
+    return _with_args(type(error), (without_passwords(text),))
+
+
 def from_status(status: Status, text: str) -> AlluxioError:
     """Return the error that stands for a status received from a peer; its text is kept."""
-    is_of_storage = status is StorageUnavailable.status and StorageUnavailable.MARK in text
-    return _with_args(StorageUnavailable if is_of_storage else BY_STATUS[status], (text,))
+    if status is StorageUnavailable.status and StorageUnavailable.MARK in text:
+        return _with_args(StorageUnavailable, (text,))
+    refusal = refusal_in(text)
+    return refusal if refusal is not None and refusal.status is status else _with_args(BY_STATUS[status], (text,))
 
 
 def raise_all(failures: Sequence[AlluxioError]) -> None:

@@ -262,7 +262,10 @@ async def test_a_wrong_bucket_or_endpoint_is_reported(s3: S3Server, caplog: pyte
     caplog.set_level(logging.DEBUG)
     started = time.monotonic()
     text = await told("s3://no-such-bucket/d", s3.options)
-    assert text == f"There is no bucket no-such-bucket in S3 at {s3.endpoint}: create it, or correct the address."
+    assert text == (
+        f"There is no bucket no-such-bucket in S3 at {s3.endpoint}: create it, or correct the address. "
+        "Retrying does not help."
+    )
     with socket.socket() as nobody:
         nobody.bind(("127.0.0.1", 0))
         dead = f"http://127.0.0.1:{nobody.getsockname()[1]}"

@@ -8,7 +8,8 @@ Rules for every implementation (`tests/contract/test_ufs.py` checks them):
 - A file appears under its name complete or not at all: its content becomes visible when the writer is closed.
 - A `Condition` is decided by the store in the step that gives a file its name. A store that cannot do that compares
   right before this step, and calls `warn_of_gap`.
-- Errors are `UfsFileDoesNotExist`, `UfsAccessDenied`, `AlreadyExists`, `DirectoryNotEmpty`; the rest is `UfsError`.
+- Errors are `UfsFileDoesNotExist`, `AlreadyExists`, `DirectoryNotEmpty`, `InvalidArgument` and the final ones in
+  `errors.REFUSALS`. Only a `UfsError` may pass.
 """
 
 from __future__ import annotations

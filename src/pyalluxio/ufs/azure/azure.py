@@ -26,6 +26,7 @@ from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
     ConfigurationError,
+    StorageRefused,
     UfsAccessDenied,
     UfsError,
     UfsFileDoesNotExist,
@@ -338,6 +339,6 @@ class AzureObjects(ObstoreObjects):
         if copy_id:
             try:
                 await self._ask("PUT", target, {"x-ms-copy-action": "abort"}, comp="copy", copyid=copy_id)
-            except UfsError:
+            except (UfsError, StorageRefused):
                 pass  # it has ended meanwhile; if the target is still in use, deleting it fails, which is logged
         await self.delete([target])

@@ -1,14 +1,17 @@
-"""Translates errors of object stores to one sentence each, with the wrong value and the remedy.
+"""Translates errors of obstore, botocore and urllib3 to one sentence each, with the wrong value and the remedy.
 
-The libraries' own texts are never passed on completely: they contain requests with keys and signatures. Only the
-store's error code is used, and its message if the code is unknown here.
+A failure is first reduced to the same parts for all libraries. `error_tables` then gives its cause, and the cause gives
+the class and the sentence. Only a `UfsError` is worth another attempt.
+
+The libraries' own texts are never passed on completely: they contain requests with keys and signatures.
 """
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Awaitable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from msgspec import Struct
 
@@ -16,61 +19,139 @@ from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
-    ConfigurationError,
     DirectoryNotEmpty,
     InvalidArgument,
+    ObjectArchived,
+    StorageMisconfigured,
+    StorageRefused,
     UfsAccessDenied,
     UfsError,
     UfsFileDoesNotExist,
+    UfsRefused,
 )
+from pyalluxio.ufs.objects.error_tables import Cause, cause_of
 
 T = TypeVar("T")
 
-_CODE = re.compile(r"<Code>(\w+)</Code>")
+MESSAGE_CHARACTERS_MAX = 400
+
+_CODE = re.compile(r"<Code>([\w.]+)</Code>")
 _MESSAGE = re.compile(r"<Message>([^<]*)</Message>")
-_HTTP_STATUS = re.compile(r"status code: (\d{3})")
+_DETAILS = re.compile(r"<Details>([^<]*)</Details>")  # where Google names the missing permission
+_REPLY = re.compile(r".*Server returned (?:non-2xx status code: (\d{3})|error response)(.*)", re.DOTALL)
 _REGION = re.compile(r"<Region>([\w-]+)</Region>|expecting '([\w-]+)'")
-# A long word may be a key or a signature.
-_LIKE_A_SECRET = re.compile(r"[A-Za-z0-9+/=%_-]{16,}")
+# obstore reports the exception of a credential provider as text.
+_OF_PROVIDER = re.compile(r"External \w+ credential provider: (?:\w+\.)*(\w+): (.*)")
+_CODE_IN_BOTOCORE_TEXT = re.compile(r"An error occurred \(([\w.]+)\)")
+# A long word may be a key or a signature, unless it names a permission.
+_LIKE_A_SECRET = re.compile(r"(\b(?:s3|kms):[A-Z][A-Za-z]+\b)|https?://\S+|[A-Za-z0-9+/=%_-]{16,}")
 
-_CODE_OF_CLASS = {
-    "AlreadyExistsError": "PreconditionFailed",
-    "PreconditionError": "PreconditionFailed",
-    "PermissionDeniedError": "AccessDenied",
-    "UnauthenticatedError": "InvalidAccessKeyId",
-    "FileNotFoundError": "NoSuchKey",
-    "NoCredentialsError": "NoCredentials",
-    "PartialCredentialsError": "NoCredentials",
-    "CredentialRetrievalError": "NoCredentials",
-    "EndpointConnectionError": "Unreachable",
-    "ConnectTimeoutError": "Unreachable",
-    "ConnectionClosedError": "Unreachable",
-    "ProxyConnectionError": "Unreachable",
-    "MaxRetryError": "Unreachable",
-    "NewConnectionError": "Unreachable",
-    "NameResolutionError": "Unreachable",
-    "ProtocolError": "Unreachable",
-    "SSLError": "Tls",
-    "ReadTimeoutError": "Silent",
-    "InvalidPathError": "BadKey",
-    "ValueError": "BadKey",
+# Failures without an error reply. The first match in the library's text counts, else the nearest class.
+_BY_TEXT = {
+    re.compile(r"InvalidCertificate\(|CERTIFICATE_VERIFY_FAILED|SSLCertVerificationError"): Cause.UNTRUSTED,
+    re.compile(r"HTTP error: .*(TimedOut|kind: Timeout)", re.DOTALL): Cause.SILENT,
+    re.compile(r"HTTP error: |error sending request"): Cause.UNREACHABLE,
+    re.compile(r"source: (Header|Metadata|NotPartial|\w*Range\w*|Invalid\w*Response|Missing[A-Z]\w+)\b"): Cause.GARBLED,
 }
-_CODE_OF_STATUS = {"401": "AccessDenied", "403": "AccessDenied", "404": "NoSuchKey", "412": "PreconditionFailed"}
-_CODE_OF_STATUS |= {"301": "PermanentRedirect", "307": "PermanentRedirect", "409": "ConditionalRequestConflict"}
+_BY_CLASS = {
+    "AlreadyExistsError": Cause.CONDITION,
+    "PreconditionError": Cause.CONDITION,
+    "PermissionDeniedError": Cause.DENIED,
+    "UnauthenticatedError": Cause.UNKNOWN_CREDENTIALS,
+    "FileNotFoundError": Cause.ABSENT,
+    "NoCredentialsError": Cause.NO_CREDENTIALS,
+    "PartialCredentialsError": Cause.NO_CREDENTIALS,
+    "CredentialRetrievalError": Cause.NO_CREDENTIALS,
+    "TokenRetrievalError": Cause.EXPIRED,
+    "UnauthorizedSSOTokenError": Cause.EXPIRED,
+    "ConnectTimeoutError": Cause.UNREACHABLE,
+    "ReadTimeoutError": Cause.SILENT,
+    "TimeoutError": Cause.SILENT,
+    "ConnectionError": Cause.UNREACHABLE,  # also botocore's
+    "HTTPClientError": Cause.UNREACHABLE,  # botocore's
+    "HTTPError": Cause.UNREACHABLE,  # urllib3's
+    "HTTPException": Cause.UNREACHABLE,
+    "OSError": Cause.PASSING,  # such as too many open files
+    "IncompleteReadError": Cause.GARBLED,
+    "FlexibleChecksumError": Cause.GARBLED,
+    "ResponseParserError": Cause.GARBLED,
+    "ParseError": Cause.GARBLED,
+    "InvalidPathError": Cause.BAD_KEY,
+    "ValueError": Cause.BAD_KEY,
+}
+_CODE_OF_STATUS = {401: "AccessDenied", 403: "AccessDenied", 404: "NoSuchKey", 412: "PreconditionFailed"}
+_CODE_OF_STATUS |= {301: "PermanentRedirect", 307: "PermanentRedirect", 409: "ConditionalRequestConflict"}
 
 
-# The errors of services for unsupported parts of S3; they differ between services.
-_NOT_OFFERED = {"NotImplemented", "MethodNotAllowed", "MissingArgument", "MissingContentMD5", "MissingRequestBodyError"}
-_NOT_OFFERED |= {"InvalidRequest", "InvalidArgument", "405", "501"}
-
-
-class NotOffered(UfsError):
+class NotOffered(StorageRefused):
     """The service does not support this request; a simpler one may work."""
+
+
+# A final error keeps its class between processes by the `MARKS` of that class, so its sentence has one of them.
+_SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
+    Cause.PASSING: (UfsError, "{at} failed at {what}: {reply}."),
+    Cause.UNREACHABLE: (
+        UfsError,
+        "{at} cannot be reached: check that it runs, and {endpoint}, which sets it for {bucket}.",
+    ),
+    Cause.SILENT: (UfsError, "{at} does not answer in time for {what}: check that it runs, and {endpoint}."),
+    Cause.GARBLED: (UfsError, "{at} sent an invalid reply for {what} ({reply}): check {endpoint}, and any proxy."),
+    Cause.CLOCK: (UfsError, "{at} refuses requests because the clock of this machine is wrong: correct the time."),
+    Cause.ABSENT: (UfsFileDoesNotExist, "Under storage path {what} does not exist."),
+    Cause.CONDITION: (AlreadyExists, "{what} exists in the under storage, or changed meanwhile."),
+    Cause.NOT_EMPTY: (DirectoryNotEmpty, "Cannot delete {what}: the directory is not empty in the under storage."),
+    Cause.ARCHIVED: (
+        ObjectArchived,
+        "{what} is archived in {at}, and cannot be read or copied: restore it there, and try again when that is done.",
+    ),
+    Cause.BAD_ATTRIBUTES: (InvalidArgument, "{at} refuses the tags or the user metadata of {what}: {reply}."),
+    Cause.BAD_KEY: (InvalidArgument, "{what!r} cannot be the key of an object in {at}."),
+    Cause.BAD_SIGNATURE: (
+        StorageMisconfigured,
+        "{at} refuses the signature for {bucket}: the secret is not that of the key id; correct {keys}.",
+    ),
+    Cause.DENIED: (
+        UfsAccessDenied,
+        "{at} denies access to {what}: allow it in the bucket's policy, or correct {keys}. It answers {reply}.",
+    ),
+    Cause.DISABLED: (UfsAccessDenied, "{at} denies access to {bucket}: {reply}. Ask the owner of its account."),
+    Cause.ENCRYPTION_KEY: (
+        UfsAccessDenied,
+        "{at} denies access to {what}: {reply}. Enable its encryption key, and let these credentials use it.",
+    ),
+    Cause.EXPIRED: (UfsAccessDenied, "{at} denies access to {bucket}: the credentials have expired; renew {keys}."),
+    Cause.FULL: (
+        UfsRefused,
+        "Under storage refuses writes at {what} in {at}: {reply}. Free space there, or raise the quota.",
+    ),
+    Cause.LOCKED: (
+        UfsAccessDenied,
+        "{at} denies access to {what}, which is protected from changes: {reply}. Remove that protection first.",
+    ),
+    Cause.NO_BUCKET: (StorageMisconfigured, "There is no bucket {bucket} in {at}: create it, or correct the address."),
+    Cause.NO_CREDENTIALS: (StorageMisconfigured, "There are no credentials for {bucket} in {at}: set {keys}."),
+    Cause.NOT_OFFERED: (NotOffered, "{at} failed at {what}: {reply}. Check the settings of the bucket and its mount."),
+    Cause.OTHER_REGION: (
+        StorageMisconfigured,
+        "The bucket {bucket} is in another region than requested in {at}: set {region}.",
+    ),
+    Cause.TOO_LARGE: (InvalidArgument, "{what} is too large for {at}."),
+    Cause.UNKNOWN: (StorageRefused, "{at} failed at {what}: {reply}. Check the settings of the bucket and its mount."),
+    Cause.UNKNOWN_CREDENTIALS: (
+        StorageMisconfigured,
+        "{at} does not know the credentials for {bucket}: correct {keys}.",
+    ),
+    Cause.UNTRUSTED: (
+        StorageMisconfigured,
+        "{at} has no certificate that this machine trusts: name its authority in SSL_CERT_FILE, or check {endpoint}.",
+    ),
+}
 
 
 class Place(Struct, frozen=True):
     """The location of the objects, for messages, and the properties that set it.
 
+    service      its name, which also selects its table of errors
     address      of the service, such as `http://minio:9000`
     keys         the properties with the credentials
     endpoint_key the property with the address
@@ -84,57 +165,51 @@ class Place(Struct, frozen=True):
     region_key: str = "the region"
 
 
+class ErrorReply(Exception):
+    """An error reply that urllib3 has received, in the form of botocore's errors."""
+
+    def __init__(self, reply: Any) -> None:
+        body = reply.data.decode(errors="replace")
+        self.code: str = reply.headers.get("x-ms-error-code") or _first(_CODE, body)
+        super().__init__(self.code or reply.status)
+        self.response = {
+            "Error": {"Code": self.code, "Message": _message_in(body)},
+            "ResponseMetadata": {"HTTPStatusCode": reply.status},
+        }
+
+
+class _Failure(Struct, frozen=True):
+    """The parts of a library's error; `cause` is set if the service has not sent an error reply."""
+
+    code: str = ""
+    status: int = 0
+    message: str = ""
+    region: str = ""
+    cause: Cause | None = None
+
+
 def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
-    """Translate an error of obstore or botocore; `what` is the path or key of the request."""
+    """Translate an error of a library; `what` is the path or key of the request."""
     if isinstance(error, AlluxioError):
         return error
-    code, message, region = _taken_apart(error)
-    service, bucket, address = place.service, place.bucket, shown_address(place.address)
-    at = f"{service} at {address}"
-    match code:
-        case "NoSuchBucket" | "ContainerNotFound" | "InvalidBucketName":
-            return ConfigurationError(f"There is no bucket {bucket} in {at}: create it, or correct the address.")
-        case "InvalidAccessKeyId" | "AuthenticationFailed" | "InvalidSecurity":
-            return ConfigurationError(f"{at} does not know the credentials for {bucket}: correct {place.keys}.")
-        case "SignatureDoesNotMatch":
-            return ConfigurationError(
-                f"{at} refuses the signature for {bucket}: the secret is not that of the key id; correct {place.keys}."
-            )
-        case "ExpiredToken" | "InvalidToken" | "TokenRefreshRequired" | "RequestExpired":
-            return UfsAccessDenied(f"The credentials for {bucket} in {at} have expired: renew {place.keys}.")
-        case "NoCredentials":
-            return ConfigurationError(f"There are no credentials for {bucket} in {at}: set {place.keys}.")
-        case "RequestTimeTooSkewed":
-            return UfsError(f"{at} refuses requests because the clock of this machine is wrong: correct the time.")
-        case "AccessDenied" | "AllAccessDisabled" | "AuthorizationPermissionMismatch" | "AuthorizationFailure":
-            return UfsAccessDenied(
-                f"{at} denies access to {what}: allow it in the bucket's policy, or correct {place.keys}."
-            )
-        case "PermanentRedirect" | "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException":
-            right = f"{place.region_key}={region}" if region else place.region_key
-            return ConfigurationError(f"The bucket {bucket} is in another region than requested in {at}: set {right}.")
-        case "Unreachable":
-            return UfsError(
-                f"{at} cannot be reached: check that it runs, and {place.endpoint_key}, which sets it for {bucket}."
-            )
-        case "Tls":
-            return UfsError(f"{at} has no certificate that this machine trusts: check {place.endpoint_key}.")
-        case "Silent":
-            return UfsError(f"{at} does not answer in time for {what}: check that it runs, and {place.endpoint_key}.")
-        case "NoSuchKey" | "BlobNotFound" | "NotFound":
-            return UfsFileDoesNotExist(f"Under storage path {what} does not exist.")
-        case "DirectoryIsNotEmpty":
-            return DirectoryNotEmpty(f"Cannot delete {what}: the directory is not empty in the under storage.")
-        case "PreconditionFailed" | "ConditionNotMet" | "BlobAlreadyExists":
-            return AlreadyExists(f"{what} exists in the under storage, or changed meanwhile.")
-        case "BadKey":
-            return InvalidArgument(f"{what!r} cannot be the key of an object in {at}.")
-        case "InvalidTag" | "TagsTooLarge" | "MetadataTooLarge" | "InvalidMetadata":
-            return InvalidArgument(f"{at} refuses the tags or the user metadata of {what}: {code} ({message}).")
-        case "EntityTooLarge":
-            return InvalidArgument(f"{what} is too large for {at}.")
-    kind = NotOffered if code in _NOT_OFFERED else UfsError
-    return kind(f"{at} failed at {what}: {code}{f' ({message})' if message else ''}.")
+    provider = _OF_PROVIDER.search(str(error))
+    for own in (UfsError, StorageMisconfigured):
+        if provider and provider[1] == own.__name__:
+            return own(provider[2])
+    failure = _taken_apart(error)
+    kind, sentence = _SENTENCES[failure.cause or cause_of(place.service, failure.code, failure.status)]
+    name, message = failure.code or failure.status, without_secrets(failure.message)
+    return kind(
+        sentence.format(
+            at=f"{place.service} at {shown_address(place.address)}",
+            what=what,
+            bucket=place.bucket,
+            keys=place.keys,
+            endpoint=place.endpoint_key,
+            region=f"{place.region_key}={failure.region}" if failure.region else place.region_key,
+            reply=f"{name} ({message})" if name and message else name or message or "no reason was given",
+        )
+    )
 
 
 async def listed(request: Awaitable[T], place: Place) -> T:
@@ -154,26 +229,55 @@ def foreign_reply(place: Place, what: str) -> UfsError:
 
 
 def code_of(error: BaseException) -> str:
-    """Return the store's code for a failure, or the closest to it."""
-    return _taken_apart(error)[0]
+    """Return the store's code for a failure, else the usual one for its HTTP status; "" if there was no reply."""
+    failure = _taken_apart(error)
+    return failure.code or _CODE_OF_STATUS.get(failure.status, str(failure.status or ""))
 
 
-def _taken_apart(error: BaseException) -> tuple[str, str, str]:
-    """Return (code, message without anything secret, the right region), each empty if unknown."""
+def without_secrets(message: str) -> str:
+    """Return the first line of a service's or library's message, without URLs and words that may be keys."""
+    line = message.strip().partition("\n")[0]
+    return _LIKE_A_SECRET.sub(lambda word: word[1] or "…", line)[:MESSAGE_CHARACTERS_MAX].rstrip(".\r")
+
+
+def _taken_apart(error: BaseException) -> _Failure:
     response = getattr(error, "response", None)
     if isinstance(response, dict):
-        details = response.get("Error", {})
-        code, message = str(details.get("Code", "")), str(details.get("Message", ""))
-        headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
-        region = str(details.get("Region", "") or headers.get("x-amz-bucket-region", ""))
-    else:
-        text = str(error)
-        code, message, region = _first(_CODE, text), _first(_MESSAGE, text), _first(_REGION, text)
-        if not code and "error sending request" in text:
-            code = "Silent" if "TimedOut" in text else "Unreachable"
-        code = code or _first(_HTTP_STATUS, text) or _CODE_OF_CLASS.get(type(error).__name__, type(error).__name__)
-    region = region or _first(_REGION, message)
-    return _CODE_OF_STATUS.get(code, code), _LIKE_A_SECRET.sub("…", message).rstrip("."), region
+        details, about = response.get("Error", {}), response.get("ResponseMetadata", {})
+        code, message = str(details.get("Code") or ""), str(details.get("Message") or "")
+        region = details.get("Region") or about.get("HTTPHeaders", {}).get("x-amz-bucket-region")
+        return _of_reply(code, about.get("HTTPStatusCode", 0), message, region or _first(_REGION, message))
+    text = str(error)
+    summary = text.partition("\n\nDebug source:")[0]
+    if provider := _OF_PROVIDER.search(summary):
+        return _of_provider(provider[1], provider[2])
+    if reply := _REPLY.match(summary):
+        body = reply[2]
+        return _of_reply(_first(_CODE, body), int(reply[1] or 0), _message_in(body), _first(_REGION, body))
+    if "Received redirect without LOCATION" in summary:
+        return _Failure(status=301)
+    causes = [cause for pattern, cause in _BY_TEXT.items() if pattern.search(text)]
+    causes += [_BY_CLASS[kind.__name__] for kind in type(error).__mro__ if kind.__name__ in _BY_CLASS]
+    return _Failure(message=re.sub(r"Generic \w+ error: ", "", summary), cause=next(iter(causes), Cause.UNKNOWN))
+
+
+def _of_reply(code: str, status: int, message: str, region: str = "") -> _Failure:
+    """botocore uses the status as the code of a reply that has none."""
+    return _Failure("", int(code), message, region) if code.isdecimal() else _Failure(code, status, message, region)
+
+
+def _of_provider(class_name: str, text: str) -> _Failure:
+    """Return why botocore could not renew the credentials that obstore has asked for. That is never an absence."""
+    if "Connect" in class_name or "Timeout" in class_name:
+        return _Failure(message=f"its credentials cannot be renewed: {text}", cause=Cause.PASSING)
+    reply = _of_reply(_first(_CODE_IN_BOTOCORE_TEXT, text), 0, text)
+    cause = _BY_CLASS.get(class_name) or cause_of("S3", reply.code, reply.status)
+    is_about_login = cause in (Cause.PASSING, Cause.EXPIRED, Cause.DENIED, Cause.UNKNOWN_CREDENTIALS)
+    return _Failure(message=text, cause=cause if is_about_login else Cause.NO_CREDENTIALS)
+
+
+def _message_in(body: str) -> str:
+    return html.unescape(_first(_DETAILS, body) or _first(_MESSAGE, body))
 
 
 def _first(pattern: re.Pattern[str], text: str) -> str:

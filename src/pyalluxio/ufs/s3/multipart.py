@@ -388,8 +388,6 @@ async def _copy_parts(
         while True:
             try:
                 return await copy_part(number, begin, end)
-            except NotOffered:
-                raise
             except UfsError as error:
                 if (pause_s := retry.delay_s()) is None:
                     raise

@@ -20,7 +20,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError, UfsFileChanged, UfsFileDoesNotExist
+from pyalluxio.errors import REFUSALS, AlluxioError, UfsAccessDenied, UfsError, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
@@ -365,7 +365,7 @@ class S3Objects(ObstoreObjects):
         try:
             try:
                 reply = await self.ask("head_object", key, Key=key, ChecksumMode="ENABLED")
-            except (UfsError, UfsAccessDenied, NotOffered):  # it needs a right under KMS, and a service may not know it
+            except (UfsError, *REFUSALS):  # it needs a right under KMS, and a service may not know it
                 reply = await self.ask("head_object", key, Key=key)
         except UfsFileDoesNotExist:
             return None
