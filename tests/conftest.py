@@ -25,7 +25,7 @@ from tests.peer.hdfs import HdfsServer, hdfs_server
 from tests.support import own_logging, ports, turns
 from tests.support.hosts import network
 from tests.support.scale import IS_FULL
-from tests.support.storage import azure_server, gcs_server
+from tests.support.storage import azure_server, ceph_server, gcs_server
 from tests.support.storage.azure_server import AzureServer
 from tests.support.storage.s3_server import S3Server, s3_server
 
@@ -53,6 +53,13 @@ def azure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AzureServer]:
 def hdfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HdfsServer]:
     """An HDFS that all tests of the run share; each makes its own folder. They have the marker `hdfs`."""
     with hdfs_server(tmp_path_factory.mktemp("hdfs")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def ceph(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ceph_server.CephServer]:
+    """A Ceph gateway for one file, since its objects fill memory. The tests have the markers `ceph` and `full`."""
+    with ceph_server.ceph_server(tmp_path_factory.mktemp("ceph")) as server:
         yield server
 
 
@@ -133,6 +140,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         return
     reasons = {
         "azure": None if azure_server.is_there() else azure_server.WHY_MISSING,
+        "ceph": None if ceph_server.is_there() else ceph_server.WHY_MISSING,
         "java": official.why_missing() if official.jars() is None else None,
         "hdfs": hdfs_peer.why_missing() if hdfs_peer.jars() is None else None,
         "hosts": network.why_impossible(),

@@ -4,10 +4,10 @@ Amazon decides `If-None-Match: *` and `If-Match` in PutObject, CopyObject and Co
 412 if a condition fails, with 404 if `If-Match` finds no object, and with 409 if another write interferes, after which
 the request may be repeated.
 
-Other services decide some of these, refuse them, or ignore the header and replace the object. So each process tries a
-kind of condition once, with a hidden object. Unless the service has shown that it decides the condition, the object is
-compared right before the request. Copies and completions are always compared there, since many services only check
-PutObject.
+Other services decide some of these, refuse them, ignore the header and replace the object, or fail a condition that
+holds: Ceph 16 does so for every ETag in quotes. So each process tries a kind of condition once, with a hidden object,
+both where it holds and where it does not. Unless the service has passed both tests, the object is compared right before
+the request. Copies and completions are always compared there, since many services only check PutObject.
 
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
 """
@@ -18,9 +18,9 @@ import asyncio
 import logging
 import secrets
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, NamedTuple
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, AlreadyExists, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
@@ -35,6 +35,21 @@ CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
 Send = Callable[..., Awaitable[Any]]
 # Returns the content hash of the object at the key if it is the one that the request stores.
 FindOwn = Callable[[], Awaitable[str | None]]
+
+# The formats of each header's value for an ETag, the standard one first.
+_FORMATS = {"IfNoneMatch": ("*",), "IfMatch": ('"{}"', "{}")}
+_WRONG_ETAG = "0" * 32
+
+
+class _Support(NamedTuple):
+    """How a service treats one header.
+
+    formats     those that it may accept, to be tried in this order; none if it fails every request with the header
+    is_decided  a PutObject succeeds exactly if its condition holds
+    """
+
+    formats: tuple[str, ...]
+    is_decided: bool = False
 
 
 class ConditionalWrites:
@@ -58,7 +73,7 @@ class ConditionalWrites:
         self._reason = reason
         self._encryption = encryption
         self.is_trusted = False  # the service is known to decide all conditions
-        self._is_decided: dict[str, bool] = {}  # by header
+        self._support: dict[str, _Support] = {}  # by header
         self._probing = asyncio.Lock()
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
@@ -69,7 +84,8 @@ class ConditionalWrites:
 
         Raises:   ConditionFailed, and the errors of `reason`.
         """
-        headers = {} if condition is None else await self._headers(operation, key, condition)
+        variants = [] if condition is None else await self._header_variants(operation, key, condition)
+        headers = variants.pop(0) if variants else {}
         retry, was_repeated = Retry(CONFLICT_RETRIES), False
         while True:
             try:
@@ -78,8 +94,7 @@ class ConditionalWrites:
                 code, reason = code_of(error), self._reason(error, key)
                 was_repeated = was_repeated or _was_repeated(error)
             else:
-                etag = reply.get("CopyObjectResult", reply).get("ETag")
-                return None if etag is None else str(etag).strip('"')
+                return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
             # botocore repeats a request whose reply was lost. The repetition then finds its own object, or no upload.
             # Without a repetition, an equal object is another writer's: think of empty lock files.
@@ -93,6 +108,10 @@ class ConditionalWrites:
                 self._refused.update((operation, header) for header in headers)
                 warn_of_gap(f"The bucket {self._bucket}", condition)
                 return etag
+            if is_refusal and variants:
+                await self._objects.compare(key, condition)
+                headers = variants.pop(0)
+                continue
             if is_refusal and operation != "copy_object":
                 raise condition.failure(f"{self._bucket}/{key}")
             if is_refusal or code == "NoSuchUpload":
@@ -102,49 +121,104 @@ class ConditionalWrites:
                 raise reason
             await asyncio.sleep(pause_s)
 
-    async def _headers(self, operation: str, key: str, condition: Condition) -> dict[str, str]:
-        """Return the arguments for a condition, after a comparison if the service may not decide it."""
-        header, text = ("IfNoneMatch", "*") if condition == ABSENT else ("IfMatch", f'"{condition.content_hash}"')
-        is_refused = (operation, header) in self._refused
-        if not self.is_trusted and header not in self._is_decided:
-            async with self._probing:
-                if header not in self._is_decided:
-                    self._is_decided[header] = await self._probe(key, header)
-                    if not self._is_decided[header]:
-                        warn_of_gap(f"The bucket {self._bucket}", condition)
-        if is_refused or not (self.is_trusted or (self._is_decided[header] and operation == "put_object")):
-            await self._objects.compare(key, condition)
-        return {} if is_refused else {header: text}
+    async def confirmed_hash(self, key: str, reply: Any, find_own: FindOwn) -> str | None:
+        """Return the content hash of a stored object. Ceph 16 completes uploads with an empty ETag.
 
-    async def _probe(self, beside: str, header: str) -> bool:
-        """Return whether the service fails a PutObject whose condition does not hold.
+        Raises:   UfsError: nothing shows that it is stored. Copies and completions get their status before they end.
+        """
+        if content_hash := _etag(reply.get("CopyObjectResult", reply)) or await find_own():
+            return content_hash
+        if "Key" in reply:  # the result of a completion
+            return None
+        raise UfsError(
+            f"The service has accepted {self._bucket}/{key} without an ETag, and does not have the object. Write it "
+            "again, and check the proxies in front of the service."
+        )
+
+    async def _header_variants(self, operation: str, key: str, condition: Condition) -> list[dict[str, str]]:
+        """Return the ways to send a condition, after a comparison if the service may not decide it."""
+        header = "IfNoneMatch" if condition == ABSENT else "IfMatch"
+        if (operation, header) in self._refused:
+            support = _Support(())
+        elif self.is_trusted:
+            support = _Support(_FORMATS[header][:1], is_decided=True)
+        else:
+            support = self._support.get(header) or await self._probe_once(key, header)
+            if not support.is_decided:
+                warn_of_gap(f"The bucket {self._bucket}", condition)
+        if not (support.is_decided and (self.is_trusted or operation == "put_object")):
+            await self._objects.compare(key, condition)
+        return [{header: each.format(condition.content_hash)} for each in support.formats]
+
+    # --- probing ---------------------------------------------------------------------------------------------------
+
+    async def _probe_once(self, beside: str, header: str) -> _Support:
+        """Find out how the service treats a header, and remember it.
 
         beside  a key that may be written; policies often allow only some prefixes
         """
+        async with self._probing:
+            if header not in self._support:
+                self._support[header] = await self._probe(beside, header)
+        return self._support[header]
+
+    async def _probe(self, beside: str, header: str) -> _Support:
         key = f"{beside[: beside.rfind('/') + 1]}.alluxio_probe.alluxio.0x{secrets.randbits(64):016X}.tmp"
-        is_stored = False
+        may_exist = was_repeated = False
+
+        async def put(value: str) -> str | None:
+            """Store the empty object with this value of the header; return its ETag, None if the condition fails."""
+            nonlocal may_exist, was_repeated
+            condition = {header: value} if value else {}
+            try:
+                reply = await self._send("put_object", Key=key, Body=b"", **condition, **self._encryption)
+            except Exception as error:
+                reason = self._reason(error, beside)
+                if not value or not isinstance(reason, (AlreadyExists, UfsFileDoesNotExist)):
+                    raise reason from None
+                if _was_repeated(error):
+                    may_exist = was_repeated = True
+                return None
+            may_exist = True
+            return _etag(reply)
+
+        unknown = _Support(_FORMATS[header])
         try:
-            if header == "IfNoneMatch":
-                await self._send("put_object", Key=key, Body=b"", **self._encryption)
-                is_stored = True
-            wrong = {header: "*" if is_stored else f'"{"0" * 32}"'}
-            await self._send("put_object", Key=key, Body=b"", **wrong, **self._encryption)
-            is_stored = True
-        except Exception as error:
-            reason = self._reason(error, beside)
-            if not isinstance(reason, (AlreadyExists, UfsFileDoesNotExist, NotOffered, UfsAccessDenied)):
-                raise reason from None
-            return isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
+            support = await (_probe_if_match if header == "IfMatch" else _probe_if_none_match)(put)
+        except (NotOffered, UfsAccessDenied):
+            return unknown
         finally:
-            if is_stored:
+            if may_exist:
                 await self._delete(key)
-        return False
+        # A repeated request may have failed because of its own first attempt.
+        return unknown if was_repeated and not support.is_decided else support
 
     async def _delete(self, key: str) -> None:
         try:
             await self._objects.delete([key])
         except AlluxioError as error:
             log.warning("The empty object %s stays in the bucket %s: %s", key, self._bucket, error)
+
+
+async def _probe_if_none_match(put: Callable[[str], Awaitable[str | None]]) -> _Support:
+    if await put("*") is None:
+        return _Support(())
+    return _Support(("*",), is_decided=await put("*") is None)
+
+
+async def _probe_if_match(put: Callable[[str], Awaitable[str | None]]) -> _Support:
+    needs_object = await put(f'"{_WRONG_ETAG}"') is None
+    etag = await put("")
+    if not etag:
+        return _Support(_FORMATS["IfMatch"])
+    for each in _FORMATS["IfMatch"]:
+        if await put(each.format(etag)) is not None:
+            return _Support((each,), is_decided=needs_object and await put(each.format(_WRONG_ETAG)) is None)
+    return _Support(())
+
+
+def _etag(reply: Any) -> str:
+    return str(reply.get("ETag") or "").strip('"')
 
 
 def _was_repeated(error: Exception) -> bool:

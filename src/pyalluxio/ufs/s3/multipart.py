@@ -195,6 +195,7 @@ class S3Requests(Protocol):
     async def copy_whole(
         self, source: Stored, target: str, condition: Condition | None, **arguments: Any
     ) -> str | None: ...
+    async def tag_upload(self, key: str, attributes: Attributes) -> None: ...
     async def abort_upload(self, key: str, upload_id: str) -> None: ...
 
 
@@ -295,6 +296,7 @@ class S3Writer(UfsWriter):
         assert self._upload_id is not None, "the first part has begun it"
         content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags, condition, self._sums)
         self._upload_id = None
+        await self._objects.tag_upload(self._key, self._attributes)
         return content_hash
 
     async def abort(self) -> None:
@@ -354,10 +356,14 @@ async def _copy_whole(
         if source.content_hash is None:
             raise
         # Some services support no conditions.
-        found = await objects.head(source.key)
-        if found is None or found.content_hash != source.content_hash:
-            raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.") from None
+        await _require_unchanged(objects, source)
         return await request()
+
+
+async def _require_unchanged(objects: S3Requests, source: Stored) -> None:
+    found = await objects.head(source.key)
+    if found is None or found.content_hash != source.content_hash:
+        raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.") from None
 
 
 async def _copy_parts(
@@ -365,7 +371,8 @@ async def _copy_parts(
 ) -> str | None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
-    upload_id = await objects.begin_upload(target, await objects.attributes_of(source.key, about, with_tags=True))
+    attributes = await objects.attributes_of(source.key, about, with_tags=True)
+    upload_id = await objects.begin_upload(target, attributes)
 
     async def copy_part(number: int, begin: int, end: int) -> str:
         part = await objects.ask(
@@ -398,10 +405,14 @@ async def _copy_parts(
     parts = [functools.partial(copy_part_patiently, number, *ends) for number, ends in ranges]
     try:
         tags = await in_parallel(parts, COPIED_PARTS_AT_ONCE)
+        if source.content_hash not in (None, hash_of_parts(tags)):
+            # Ceph ignores the condition for the source, so the parts may be those of two versions.
+            await _require_unchanged(objects, source)
         content_hash = await objects.complete_upload(target, upload_id, tags, condition)
     except BaseException:
         await objects.abort_upload(target, upload_id)
         raise
+    await objects.tag_upload(target, attributes)
     if content_hash != source.content_hash:
         # The source may be deleted next, and only an equal hash proves that the copy is complete.
         found = await objects.head(target)

@@ -409,15 +409,15 @@ class S3Objects(ObstoreObjects):
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> str | None:
         arguments = arguments_of(attributes, self.type_name) | self.encryption
+        find_own = functools.partial(self.hash_if_equal, key, data)
         if condition is not None:
             await self._store()  # the conditions depend on the service
-            find_own = functools.partial(self.hash_if_equal, key, data)
             return await self._writes.write("put_object", key, condition, find_own, Body=data, **arguments)
         if key.endswith("/") or len(data) > SMALL_BYTES or not _FOR_OBSTORE.issuperset(arguments):
             # botocore's timeout applies between two pieces that it sends, obstore's until the reply.
             own = real_key(key, self._settings.folder_suffix)
             done = await self.ask("put_object", key, Key=own, Body=data, **arguments)
-            return str(done["ETag"]).strip('"')
+            return None if key.endswith("/") else await self._writes.confirmed_hash(key, done, find_own)
         return await super().put(key, data, attributes=attributes)
 
     async def create(
@@ -446,7 +446,7 @@ class S3Objects(ObstoreObjects):
         if condition is not None:
             return await self._writes.write("copy_object", target, condition, find_own, **arguments)
         reply = await self.ask("copy_object", source.key, Key=target, **arguments)
-        return str(reply.get("CopyObjectResult", {}).get("ETag", "")).strip('"') or None
+        return await self._writes.confirmed_hash(target, reply, find_own)
 
     def place_of(self, key: str) -> dict[str, str]:
         """Return an object's location as the source of a copy."""
@@ -501,7 +501,18 @@ class S3Objects(ObstoreObjects):
             for part, crc in zip(parts, sums.of_parts, strict=True):
                 part["ChecksumCRC32C"] = crc
             arguments |= {"ChecksumCRC32C": sums.of_whole, "ChecksumType": _WHOLE_CRC32C["ChecksumType"]}
-        return await self._writes.write("complete_multipart_upload", key, condition, find_own, **arguments)
+        content_hash = await self._writes.write("complete_multipart_upload", key, condition, find_own, **arguments)
+        # Without a hash, the caller would take any object at the key for this one, also another program's.
+        return content_hash or hash_of_parts(tags)
+
+    async def tag_upload(self, key: str, attributes: Attributes) -> None:
+        """Repeat the tags of a completed upload, unless the service is known to keep them: Ceph 16 drops them."""
+        if not attributes.tags or self._service.tags_uploads:
+            return
+        try:
+            await self.set_tags(key, attributes.tags)
+        except AlluxioError as error:
+            log.warning("%s is stored in the bucket %s, but may lack its tags: %s", key, self._bucket, error)
 
     async def abort_upload(self, key: str, upload_id: str) -> None:
         """Drop an upload; a failure is only logged, since something else failed before."""

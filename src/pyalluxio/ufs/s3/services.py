@@ -16,19 +16,21 @@ class Service:
     deletes_by_version  it can delete an object on the condition that it has a certain content hash; others ignore the
                         condition, and delete
     decides_conditions  it is known to decide the conditions of all writes; others are tried, see `conditions.py`
+    tags_uploads        it is known to keep the tags with which an upload in parts begins
     """
 
     limits: PartLimits = field(default_factory=PartLimits)
     copies_parts: bool = True
     deletes_by_version: bool = False
     decides_conditions: bool = False
+    tags_uploads: bool = False
 
 
 AMAZON = Service()
 _OTHERS = {
     # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-    ".amazonaws.com": Service(deletes_by_version=True, decides_conditions=True),
-    ".amazonaws.com.cn": Service(deletes_by_version=True, decides_conditions=True),
+    ".amazonaws.com": Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True),
+    ".amazonaws.com.cn": Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True),
     # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
     # 64 MiB allow a file of unknown length to have 671 GB.
     ".r2.cloudflarestorage.com": Service(PartLimits(streamed=Cut(64 * MIB), copied_max_bytes=(5 << 30) - 5 * MIB)),

@@ -1,0 +1,171 @@
+"""Services that misjudge conditions or confirm writes poorly, imitated. `test_ceph.py` has a real one."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import replace
+
+import pytest
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
+from tests.support.storage.s3_server import S3Server
+
+from pyalluxio import ufs
+from pyalluxio.errors import AlreadyExists, UfsError
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
+from pyalluxio.ufs.attributes import Attributes, as_xattr
+from pyalluxio.ufs.interface import DEFAULT_FILE
+from pyalluxio.ufs.s3.multipart import PART_BYTES_MIN
+
+FAILED = s3_error(412, "PreconditionFailed")
+
+
+@pytest.fixture
+def bucket(s3: S3Server) -> str:
+    return s3.new_bucket()
+
+
+@pytest.fixture
+def odd(s3: S3Server) -> Iterator[OddService]:
+    with odd_service(s3.endpoint) as service:
+        yield service
+
+
+@pytest.fixture
+async def store(bucket: str, s3: S3Server, odd: OddService) -> AsyncIterator[Ufs]:
+    store = ufs.open(f"s3://{bucket}", s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    yield store
+    await store.close()
+
+
+def is_probe(request: Request) -> bool:
+    return ".alluxio_probe" in request.path
+
+
+def completes(request: Request) -> bool:
+    return request.method == "POST" and "uploadId" in request.query
+
+
+def without(request: Request, header: str) -> Request:
+    return replace(request, headers={name: text for name, text in request.headers.items() if name != header})
+
+
+def without_etag(request: Request, answer: Answer) -> Answer:
+    return replace(answer, body=re.sub(rb"<ETag>.*</ETag>", b"<ETag></ETag>", answer.body))
+
+
+async def upload_in_parts(store: Ufs, path: str, data: bytes, options: CreateOptions = DEFAULT_FILE) -> str | None:
+    writer = await store.create(path, options)
+    writer.use_parts(PART_BYTES_MIN)
+    await writer.write(data)
+    return await writer.close()
+
+
+async def version_of(store: Ufs, path: str) -> Condition:
+    status = await store.status(path)
+    assert status is not None and status.content_hash
+    return Condition(status.content_hash)
+
+
+async def check_conditions(store: Ufs) -> None:
+    await store.write("/f", b"1", condition=ABSENT)
+    first = await version_of(store, "/f")
+    await store.write("/f", b"2", condition=first)
+    for stale in (ABSENT, first):
+        with pytest.raises(ConditionFailed):
+            await store.write("/f", b"3", condition=stale)
+    assert await store.read("/f", 0, 9) == b"2"
+
+
+@pytest.mark.parametrize("may_probe", [True, False])
+async def test_a_service_that_takes_etags_without_quotes(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str, may_probe: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    """On Ceph 16 no asynchronous overwrite would ever be stored, and every append would fail."""
+    if not may_probe:
+        odd.answer(is_probe, s3_error(403, "AccessDenied"))
+    odd.answer(lambda request: '"' in request.headers.get("if-match", ""), FAILED)
+    await check_conditions(store)
+    assert s3.keys(bucket) == ["f"]
+    assert ("cannot decide" not in caplog.text) == may_probe
+
+    def overtaken(request: Request) -> Answer:
+        s3.put(bucket, "f", b"theirs")
+        return odd.forwarded(request)
+
+    odd.serve(lambda request: request.method == "PUT", overtaken)
+    with pytest.raises(ConditionFailed):
+        await store.write("/f", b"ours", condition=await version_of(store, "/f"))
+    assert await store.read("/f", 0, 9) == b"theirs"
+
+
+@pytest.mark.parametrize("header", ["if-match", "if-none-match"])
+async def test_a_service_that_fails_every_condition(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str, header: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A probe with only a wrong condition takes it for a perfect one."""
+    odd.answer(lambda request: header in request.headers, FAILED)
+    await check_conditions(store)
+    assert s3.keys(bucket) == ["f"] and caplog.text.count("cannot decide") == 1
+
+
+async def test_a_lost_reply_to_the_probe_does_not_turn_conditions_off(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str
+) -> None:
+    """The repeated request meets its own object, which looks like a service that fails every condition."""
+    odd.change(is_probe, lambda request, answer: s3_error(500, "InternalError"), times=1)
+    await store.write("/f", b"1", condition=ABSENT)
+    assert odd.seen(lambda request: request.path.endswith("/f") and "if-none-match" in request.headers)
+    assert s3.keys(bucket) == ["f"]
+
+
+async def test_an_upload_that_ends_with_an_empty_etag(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+    """Without its hash, the file would count as replaced, or share its cached blocks with the next version."""
+    odd.change(completes, without_etag, times=1)
+    content_hash = await upload_in_parts(store, "/f", b"ours")
+    assert Condition(content_hash) == await version_of(store, "/f")
+
+    def replaced_at_once(request: Request, answer: Answer) -> Answer:
+        s3.put(bucket, "f", b"else")
+        return without_etag(request, answer)
+
+    odd.change(completes, replaced_at_once)
+    assert await upload_in_parts(store, "/f", b"ours") == content_hash
+
+
+async def test_a_status_alone_confirms_no_write(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+    """A proxy's own page comes with 200, too. The only copy would be evicted, or deleted by its rename."""
+    s3.put(bucket, "source")
+    page = Answer(200, b"<html><body>Back soon</body></html>")
+    odd.answer(lambda request: completes(request) or "x-amz-copy-source" in request.headers, page)
+    odd.answer(lambda request: request.method == "PUT" and request.path.endswith("/small"), page)
+    with pytest.raises(UfsError, match="without an ETag"):
+        await upload_in_parts(store, "/large", b"x")
+    for condition in (ABSENT, None):
+        with pytest.raises(UfsError, match="without an ETag"):
+            await store.write("/small", bytes(2 << 20), condition=condition)
+        with pytest.raises(UfsError, match="without an ETag"):
+            await store.rename_file("/source", "/target", condition=condition)
+    assert s3.keys(bucket) == ["source"]
+
+
+async def test_parts_of_another_version_are_not_joined(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+    """Ceph 16 ignores the condition for the source of a copy, which could become a mix of two versions."""
+
+    def overtaken(request: Request) -> Answer:
+        s3.put(bucket, "f", b"new")
+        return odd.forwarded(without(request, "x-amz-copy-source-if-match"))
+
+    await upload_in_parts(store, "/f", b"old")
+    odd.serve(lambda request: "x-amz-copy-source-range" in request.headers, overtaken)
+    with pytest.raises(AlreadyExists, match="changed in the under storage"):
+        await store.rename_file("/f", "/moved")
+    assert (s3.keys(bucket), s3.unfinished_uploads(bucket)) == (["f"], [])
+
+
+async def test_a_service_that_drops_the_tags_of_uploads(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+    """Ceph 16 does, and its lifecycle rules would miss exactly the large files."""
+    odd.serve(lambda request: "uploads" in request.query, lambda sent: odd.forwarded(without(sent, "x-amz-tagging")))
+    await upload_in_parts(store, "/f", b"x", CreateOptions(xattr=as_xattr(Attributes({}, {}, {"team": "a"}))))
+    await store.rename_file("/f", "/moved")
+    assert s3.client.get_object_tagging(Bucket=bucket, Key="moved")["TagSet"] == [{"Key": "team", "Value": "a"}]
