@@ -34,8 +34,11 @@ REQUEST = process_pb2.LogLevelRequest(logger="pyalluxio.wire.status", level="INF
 CLIENT = f"""
 import asyncio, sys
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
+try:
+    from pyalluxio.wire.client.channel import Channel, ChannelOptions
+except ImportError:  # up to release 0.3
+    from pyalluxio.wire.channel import Channel, ChannelOptions
 
 async def main():
     channel = Channel(sys.argv[1], ChannelOptions(user="alice"))
@@ -86,9 +89,10 @@ async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
 
 @pytest.mark.full
 @pytest.mark.parametrize("older", ["client", "worker"])
-def test_links_work_with_the_last_release(tmp_path: Path, older: str) -> None:
+@pytest.mark.parametrize("release", ["f4286669", LAST])
+def test_links_work_with_a_release(tmp_path: Path, older: str, release: str) -> None:
     """Calls would still succeed during an upgrade, but by gRPC, or as another user."""
-    source = source_of(LAST, tmp_path / "older")
+    source = source_of(release, tmp_path / "older")
     with cluster.running(tmp_path / "cluster", workers=0) as site:
         worker = site.add_worker(source=source if older == "worker" else None)
         variables = cluster.environment({}) | ({"PYTHONPATH": str(source)} if older == "client" else {})

@@ -32,6 +32,7 @@ from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted
 from tests.support.e2e.cluster import Cluster
 from tests.support.e2e.mounted import PROGRAM, Host, Mounted, finish, needs_fuse
+from tests.support.e2e.older_program import source_of
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, needs_fuse]
@@ -270,8 +271,13 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
 
 
 @pytest.mark.gate
-def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem) -> None:
-    """In the foreground, where the service manager watches the first process."""
+@pytest.mark.parametrize("release", [pytest.param("", id="this version", marks=pytest.mark.full), "100f9ef8"])
+def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem, release: str) -> None:
+    """In the foreground, where the service manager watches the first process.
+
+    The saved state exists only in memory, so the release writes it here, and its supervisor stays.
+    """
+    older = f"PYTHONPATH={source_of(release, host.folder / 'older')} " if release else ""
     newer, ours = host.folder / "newer/pyalluxio", Path(pyalluxio.__file__).parent
     newer.mkdir(parents=True)
     for each in ours.iterdir():
@@ -279,10 +285,11 @@ def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs
             (newer / each.name).symlink_to(each)
     (newer / "__init__.py").write_text((ours / "__init__.py").read_text().replace(pyalluxio.__version__, "99.0"))
     folder = host.new_folder()
-    service = host.start(f"exec {PROGRAM} fuse mount -f / {folder}")
+    service = host.start(f"{older}exec {PROGRAM} fuse mount -f / {folder}")
     assert service.stdout is not None and "Mounted" in service.stdout.readline()
     mount, large = host.at(folder), os.urandom(10 << 20)
-    fs.write_bytes("/log", b"old ")
+    fs.write_bytes("/log", b"old ", overwrite=True)
+    host.run(f"rm -f {folder}/small {folder}/large")
     firsts = {"small": b"first", "large": large, "log": b"first"}
     with contextlib.ExitStack() as files:
         reader = files.enter_context((mount.here / "epoch/1").open("rb"))

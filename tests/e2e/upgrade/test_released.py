@@ -11,14 +11,18 @@ import json
 import os
 import re
 import shutil
-import tarfile
 from pathlib import Path
 
 import pytest
 
+from pyalluxio import FileSystem
+from pyalluxio.client.masters.tokens import FILE as TOKEN_FILE
+from pyalluxio.errors import PermissionDenied, Unauthenticated
 from pyalluxio.journal.backup import entries_of
 from pyalluxio.journal.entries import InodeFileEntry
 from pyalluxio.master.backup.restore import SOURCE
+from pyalluxio.master.ops.object_attributes import OUTDATED
+from pyalluxio.ufs.attributes import AS_OF
 from tests.support.e2e import mounted, proxy
 from tests.support.e2e import release_sample as sample
 from tests.support.e2e.mounted import needs_fuse
@@ -28,32 +32,26 @@ from tests.support.e2e.released import (
     compare_features,
     connect,
     found,
+    own_ports,
     run,
+    unpack,
     visit,
     visit_in_own_network,
 )
-from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-PORTS = ("master.rpc.port", "master.web.port", "worker.rpc.port", "worker.web.port")
-
 
 @pytest.fixture(params=sorted((Path(__file__).parents[1] / "data").glob("*.tar.gz")), ids=lambda file: file.name[:7])
 def released(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    with tarfile.open(request.param) as archive:
-        archive.extractall(tmp_path, filter="fully_trusted")  # others would change the modes
+    unpack(request.param, tmp_path)
     return tmp_path
 
 
-def only(commit: str) -> pytest.MarkDecorator:
-    sample = Path(__file__).parents[1] / "data" / f"{commit}.tar.gz"
-    return pytest.mark.parametrize("released", [sample], indirect=True, ids=[commit])
-
-
-def own_ports() -> list[str]:
-    return [f"-Dalluxio.{key}={free_port()}" for key in PORTS]
+def only(*commits: str) -> pytest.MarkDecorator:
+    samples = [Path(__file__).parents[1] / "data" / f"{commit}.tar.gz" for commit in commits]
+    return pytest.mark.parametrize("released", samples, indirect=True, ids=commits)
 
 
 def test_one_master(released: Path) -> None:
@@ -62,7 +60,7 @@ def test_one_master(released: Path) -> None:
 
 
 @needs_fuse
-@only("f4286669")
+@only("f4286669", "100f9ef8")
 def test_features_from_the_journal_alone(released: Path) -> None:
     """Without its metastore a master replays the old entries; the S3 endpoint and the mount read their own records."""
     cluster = released / "masters1/cluster"
@@ -89,6 +87,47 @@ def test_features_from_the_journal_alone(released: Path) -> None:
         run("stop", cluster)
 
 
+@only("100f9ef8")
+@pytest.mark.parametrize("has_metastore", [True, pytest.param(False, marks=pytest.mark.full)])
+def test_tokens_keep_their_limits_and_revocations_stay(released: Path, has_metastore: bool) -> None:
+    """An upgrade must neither lock a job out, nor let a revoked credential in again."""
+    if not has_metastore:
+        shutil.rmtree(released / "secure/cluster/master1/metastore")
+    for name, secret in json.loads((released / "secure/tokens.json").read_text()).items():
+        (released / name).write_text(secret)
+    with sample.secure_cluster(released) as (root, anonymous):
+        with FileSystem(properties=root) as fs:
+            assert list(fs.auth.revoked_certificates()) == [sample.REVOKED_SERIAL]
+        with FileSystem(properties=anonymous | {TOKEN_FILE: str(released / "valid")}) as fs:
+            identity = fs.auth.whoami()
+            assert (identity.user, identity.paths, fs.list_status("/team")) == ("alice", ("/team",), [])
+            with pytest.raises(PermissionDenied):
+                fs.create_directory("/team/new")
+        with (
+            pytest.raises(Unauthenticated),
+            FileSystem(properties=anonymous | {TOKEN_FILE: str(released / "revoked")}) as fs,
+        ):
+            fs.list_status("/team")
+
+
+@needs_fuse
+@only("100f9ef8")
+def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Path) -> None:
+    """After `pip install --upgrade`, a plain `up` continues with a warm cache."""
+    stored = released / "home/data/large"
+    before, end = stored.stat(), sample.CACHED_AT + sample.CACHED_BYTES
+    # Only the cache still has these bytes, and the stored file looks unchanged.
+    stored.write_bytes(sample.LARGE[: sample.CACHED_AT] + bytes(sample.CACHED_BYTES) + sample.LARGE[end:])
+    os.utime(stored, ns=(before.st_atime_ns, before.st_mtime_ns))
+    with sample.up_cluster(released) as fs:
+        wait_until(lambda: 0 < fs.get_status("/data/large").in_alluxio_percentage < 100, 60, "the partial block")
+        assert sample.cached_part(fs) == sample.LARGE[sample.CACHED_AT : end]
+        assert hashlib.sha256(fs.read_bytes("/data/large")).digest() == hashlib.sha256(sample.LARGE).digest()
+        assert fs.read_bytes("/data/written") == sample.MOVED
+        fs.write_bytes("/data/written", b"newer", overwrite=True)
+    assert (released / "home/data/written").read_bytes() == b"newer"
+
+
 @pytest.mark.full
 @pytest.mark.hosts
 @only("3ea65ff")
@@ -105,8 +144,13 @@ def test_a_backup(released: Path) -> None:
     (cluster / "cluster.json").write_text(json.dumps(description | {"formatted": False}))
     (backup,) = (released / "backup").glob("*.gz")
     features = cluster.parent / "features.json"
-    if features.exists():  # a backup has no finished jobs
-        features.write_text(json.dumps({k: v for k, v in json.loads(features.read_text()).items() if k != "jobs"}))
+    if features.exists():
+        expected = json.loads(features.read_text())
+        del expected["jobs"]  # a backup has no finished ones
+        # The link was stored after it was complete, and the comparison that follows a restore notices the later time.
+        if AS_OF in (of_link := expected["xattr"][f"/stored/{sample.LINK}"]):
+            of_link[AS_OF] = OUTDATED.hex()
+        features.write_text(json.dumps(expected))
     else:
         restore_times(cluster / "ufs/stored/a", backup)
     visit(cluster, *own_ports(), f"-D{SOURCE}={backup}")

@@ -16,7 +16,7 @@ from pyalluxio.master.state.features import HIGHEST
 from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, alluxio, master_process
 from tests.support.e2e.members import journal_address, until_caught_up
-from tests.support.e2e.older_program import FIRST, LAST, source_of
+from tests.support.e2e.older_program import FIRST, LAST, LEVELS, source_of
 from tests.support.e2e.quorum import Quorum
 from tests.support.e2e.workload import Writer
 from tests.support.ports import free_port
@@ -25,11 +25,6 @@ from tests.support.waiting import pace, until, until_answered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.gate]
 
-LEVELS = {FIRST: 0, LAST: 2}
-TOO_LATE = {
-    FIRST: "which this version does not know. Start the version that wrote it.",
-    LAST: f"has feature level {HIGHEST}, and this version supports only 2",
-}
 CALLS = 20 if IS_FULL else 8
 STORED_FILES = 5
 # Between calls. Without it the job takes both cores, and each restart takes three times as long.
@@ -123,10 +118,14 @@ async def until_reported(masters: Quorum, text: str) -> None:
 @pytest.mark.parametrize(
     ("release", "goes_back"),
     [
-        pytest.param(LAST, False, id=f"{LAST} at once"),
-        pytest.param(LAST, True, id=f"{LAST} back first", marks=pytest.mark.full),
-        pytest.param(FIRST, False, id=f"{FIRST} at once", marks=pytest.mark.full),
-        pytest.param(FIRST, True, id=f"{FIRST} back first", marks=pytest.mark.full),
+        pytest.param(
+            release,
+            goes_back,
+            id=f"{release} {'back first' if goes_back else 'at once'}",
+            marks=[pytest.mark.full] if goes_back or release != LAST else [],
+        )
+        for release in LEVELS
+        for goes_back in (False, True)
     ],
 )
 async def test_from_a_release(tmp_path: Path, release: str, goes_back: bool) -> None:
@@ -147,7 +146,8 @@ async def test_from_a_release(tmp_path: Path, release: str, goes_back: bool) -> 
                 await until_reported(masters, f"Feature level {HIGHEST}.")
                 async with job.goes_on():
                     pass
-                await too_late(masters, old, TOO_LATE[release])
+                if LEVELS[release] < HIGHEST:
+                    await too_late(masters, old, LEVELS[release])
                 async with job.goes_on():
                     pass
         finally:
@@ -160,22 +160,27 @@ async def test_from_a_release(tmp_path: Path, release: str, goes_back: bool) -> 
 async def there_and_back(masters: Quorum, workers: Sequence[ServerProcess], old: Path, level: int, job: Job) -> None:
     """Upgrade all processes and keep the feature level; then one master returns, and then all do."""
     await replace_all(masters, workers, None, "1h", job)
-    await until_reported(masters, f"Feature level {level}. It rises to {HIGHEST} in ")
+    if level < HIGHEST:
+        await until_reported(masters, f"Feature level {level}. It rises to {HIGHEST} in ")
     behind = await standby(masters)
     async with job.goes_on():
         await replace(masters, behind, old, "")
-    await until_reported(masters, f"{journal_address(behind)} supports only {level}")
+    if level < HIGHEST:
+        await until_reported(masters, f"{journal_address(behind)} supports only {level}")
     await replace_all(masters, workers, old, "", job)
 
 
-async def too_late(masters: Quorum, old: Path, reason: str) -> None:
+async def too_late(masters: Quorum, old: Path, level: int) -> None:
     """A master that returns to the released version after the level has risen ends, and says why."""
     behind = await standby(masters)
     assert await asyncio.to_thread(behind.stop) == 0
     behind.source = old
     behind.spawn()
     await until(lambda: not behind.is_running, 120, "the end of a master of the released version")
-    assert reason in behind.log_text()
+    if level:
+        assert f"has feature level {HIGHEST}, and this version supports only {level}" in behind.log_text()
+    else:
+        assert "which this version does not know. Start the version that wrote it." in behind.log_text()
     behind.source = None
     await asyncio.to_thread(behind.start)
     await until_caught_up(masters, behind)

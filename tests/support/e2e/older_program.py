@@ -20,8 +20,11 @@ def source_of(commit: str, folder: Path) -> Path:
     with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
         archive.extractall(folder, filter="data")
     # Release 0.2 needs this name, which conda's Python lacks; with 0 its reads may only wait a little longer.
-    (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
+    if not (folder / "src/pyalluxio/system_calls.py").exists():
+        (folder / "src/sitecustomize.py").write_text('import os\nvars(os).setdefault("RWF_NOWAIT", 0)\n')
     return folder / "src"
 
 
-FIRST, LAST = "3ea65ff", "f4286669"
+# The commits of the releases, with their highest feature levels.
+LEVELS = {"3ea65ff": 0, "f4286669": 2, "100f9ef8": 3}
+FIRST, *_, LAST = LEVELS

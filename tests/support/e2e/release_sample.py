@@ -1,23 +1,33 @@
 """Write the sample of a release for test_released.py: a small cluster that has used each feature that stores something.
 
-    PYTHONPATH=SOURCE_OF_THE_RELEASE python -m tests.support.e2e.release_sample tests/e2e/data/COMMIT.tar.gz
+    python -m tests.support.e2e.release_sample tests/e2e/data/COMMIT.tar.gz
 
-It needs root, for the mount. Add to it when a release stores something new; samples that exist are never written again.
+Run it at the release's commit, as root for the mounts. Add to it when a release stores something new; samples that
+exist are never written again.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 import random
+import shlex
 import sys
 import tarfile
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 from pyalluxio import FileSystem
-from tests.support.e2e import mounted, proxy
+from pyalluxio.errors import FailedPrecondition
+from pyalluxio.master.ops.credentials import LIFETIME_MAX
+from pyalluxio.wire.auth.tls import CERTIFICATE, KEY
+from tests.support.certificates import Authority
+from tests.support.e2e import mounted, proxy, secure
 from tests.support.e2e.cluster import alluxio
-from tests.support.e2e.released import client_properties, connect, features, found, run
+from tests.support.e2e.released import XATTR, client_properties, connect, features, found, own_ports, run
+from tests.support.e2e.up import User
 from tests.support.waiting import wait_until
 
 MOVED = b"moved on\n"
@@ -26,12 +36,36 @@ OBJECT = {"Bucket": "stored", "Key": "objects/report.csv"}
 OBJECT_BODY = b"day,rows\n1,42\n"
 OBJECT_HEADERS = {"ContentType": "text/csv", "CacheControl": "max-age=60", "Metadata": {"origin": "nightly"}}
 LINK, LINK_TARGET = "link", "a/moved"
+REVOKED_SERIAL = "ABC123"
+CENTURY_MS = 36_500 * 86_400_000
+# `up` stores absolute paths. So its user's home is bound to this place, in a mount namespace of its own.
+UP_HOME = "/srv"
+UP_FOLDER = ".local/state/pyalluxio/up"
+LARGE = bytes(range(251)) * 50_000
+CACHED_AT, CACHED_BYTES = 5 << 20, 1000
 
 
 def write_sample(archive: Path, place: Path) -> None:
+    write_cluster(place)
+    write_secure(place)
+    write_up(place)
+
+    def kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+        file = place / entry.name
+        names = [name for name in os.listxattr(file) if name.startswith("user.")]
+        entry.pax_headers = {XATTR + name: os.getxattr(file, name).hex() for name in names}
+        return None if entry.name.endswith("/logs") else entry
+
+    # This format keeps fractions of seconds, by which stored files are compared.
+    with tarfile.open(archive, "w:gz", format=tarfile.PAX_FORMAT) as tar:
+        for name in ("masters1", "backup", "secure", "home"):
+            tar.add(place / name, name, filter=kept)
+
+
+def write_cluster(place: Path) -> None:
     cluster = place / "masters1/cluster"
     try:
-        run("start", cluster)
+        run("start", cluster, *own_ports())
         client = client_properties(cluster)
         with connect(cluster) as fs:
             fill(fs, cluster / "ufs")
@@ -47,14 +81,82 @@ def write_sample(archive: Path, place: Path) -> None:
         assert backed_up.returncode == 0, backed_up.stderr
     finally:
         run("stop", cluster)
-    # This format keeps fractions of seconds, by which stored files are compared.
-    with tarfile.open(archive, "w:gz", format=tarfile.PAX_FORMAT) as tar:
-        for name in ("masters1", "backup"):
-            tar.add(place / name, name, filter=lambda entry: None if entry.name.endswith("/logs") else entry)
+
+
+@contextlib.contextmanager
+def secure_cluster(place: Path) -> Iterator[tuple[dict[str, str], dict[str, str]]]:
+    """Run the secure cluster; provide the properties of its superuser, and of a client without credentials.
+
+    Certificates expire, so each run has a new authority, which is not part of the sample.
+    """
+    cluster, authority = place / "secure/cluster", Authority(place)
+    node = secure.node_properties(authority) | {LIFETIME_MAX: f"{CENTURY_MS}ms"}
+    try:
+        run("start", cluster, *own_ports(), *(f"-D{key}={value}" for key, value in node.items()))
+        client = client_properties(cluster) | node
+        yield client, {key: value for key, value in client.items() if key not in (CERTIFICATE, KEY)}
+    finally:
+        run("stop", cluster)
+
+
+def write_secure(place: Path) -> None:
+    with secure_cluster(place) as (root, _), FileSystem(properties=root) as fs:
+        until_level_3(fs)
+        fs.create_directory("/team", mode=0o777)
+        valid = fs.auth.create_token(user="alice", lifetime_ms=CENTURY_MS, read_only=True, paths=["/team"])
+        revoked = fs.auth.create_token(user="alice", lifetime_ms=CENTURY_MS)
+        fs.auth.revoke_token(revoked.info.id)
+        fs.auth.revoke_certificate(REVOKED_SERIAL)
+    (place / "secure/tokens.json").write_text(json.dumps({"valid": valid.secret, "revoked": revoked.secret}))
+
+
+@contextlib.contextmanager
+def up_cluster(place: Path, *words: str) -> Iterator[FileSystem]:
+    """Run `alluxio up` for the user whose home is `place / "home"`, and provide a client."""
+    user = User(Path(UP_HOME), "http://127.0.0.1:1")
+    with mounted.host(place / "up-host", {}) as host:
+        host.environment = user.variables
+        host.run(f"mount --bind {place}/home {UP_HOME}")
+        try:
+            host.run(shlex.join(["alluxio", *user.up_words, *words]))
+            client = client_properties(place / "home" / UP_FOLDER)
+            with FileSystem(properties=client | {"alluxio.user.short.circuit.enabled": "false"}) as fs:
+                yield fs
+        finally:
+            host.run("alluxio down")
+
+
+def cached_part(fs: FileSystem) -> bytes:
+    with fs.open_file("/data/large") as file:
+        file.seek(CACHED_AT)
+        return file.read(CACHED_BYTES)
+
+
+def write_up(place: Path) -> None:
+    (place / "home/data").mkdir(parents=True)
+    (place / "home/data/large").write_bytes(LARGE)
+    with up_cluster(place, f"{UP_HOME}/data", "--cache-size", "200MB") as fs:
+        fs.write_bytes("/data/written", MOVED)
+        cached_part(fs)
+        wait_until(lambda: 0 < fs.get_status("/data/large").in_alluxio_percentage < 100, 60, "a partial block")
+
+
+def until_level_3(fs: FileSystem) -> None:
+    """Wait until a new cluster accepts quotas and tokens."""
+
+    def has_quota() -> bool:
+        try:
+            fs.quotas.set(default=True, pinned="10MB")
+        except FailedPrecondition:
+            return False
+        return True
+
+    wait_until(has_quota, 60, "feature level 3")
 
 
 def fill(fs: FileSystem, storage: Path) -> None:
     chance = random.Random(1)
+    until_level_3(fs)
     for folder in ("/stored/a/b", "/stored/later", WATCHED):
         fs.create_directory(folder, recursive=True, write_type="CACHE_THROUGH")
     fs.write_bytes("/stored/a/first", MOVED, write_type="CACHE_THROUGH")
@@ -66,6 +168,8 @@ def fill(fs: FileSystem, storage: Path) -> None:
     fs.write_bytes("/stored/a/b/replaced", b"the second one", write_type="ASYNC_THROUGH", overwrite=True)
     assert fs.jobs.ended(fs.jobs.load("/stored/a/b")).is_complete
     assert fs.jobs.ended(fs.jobs.copy("/stored/a/b", "/stored/copy")).is_complete
+    fs.quotas.set(user="alice", cached="30MB", pinned="5MB")
+    fs.quotas.set(folder="/stored/a", cached="50MB", priority="high")
     fs.start_sync(WATCHED)
     (storage / WATCHED.lstrip("/") / "outside").write_bytes(b"written by another program")
     wait_until(lambda: fs.list_status(WATCHED), 60, "the file of another program")

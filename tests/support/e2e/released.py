@@ -7,18 +7,37 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import subprocess
 import sys
+import tarfile
 from pathlib import Path
 from typing import Any
 
 from pyalluxio import FileSystem
 from pyalluxio.client.file_info import FileInfo
 from tests.support.e2e.cluster import alluxio
+from tests.support.ports import free_port
 
 NEW_CONTENT = b"written by the new program"
 # A sample's jobs ended when it was written, and by default a master forgets them a day later.
 KEEP_JOBS = "-Dalluxio.job.retention.time=36500d"
+PORTS = ("master.rpc.port", "master.web.port", "worker.rpc.port", "worker.web.port")
+# Begins the names of an archive's headers that hold extended attributes, such as the checksums of blocks.
+XATTR = "PYALLUXIO.xattr."
+
+
+def unpack(sample: Path, folder: Path) -> None:
+    with tarfile.open(sample) as archive:
+        archive.extractall(folder, filter="fully_trusted")  # others would change the modes
+        for entry in archive:
+            for name, value in entry.pax_headers.items():
+                if name.startswith(XATTR):
+                    os.setxattr(folder / entry.name, name.removeprefix(XATTR), bytes.fromhex(value))
+
+
+def own_ports() -> list[str]:
+    return [f"-Dalluxio.{key}={free_port()}" for key in PORTS]
 
 
 def visit(folder: Path, *options: str) -> None:
@@ -58,11 +77,16 @@ def compare_features(fs: FileSystem, folder: Path) -> None:
 
 
 def features(fs: FileSystem) -> dict[str, Any]:
-    """Return the jobs, the watched paths and the extended attributes, in the form of `features.json`."""
+    """Return the jobs, the quotas, the watched paths and the extended attributes, in the form of `features.json`."""
     jobs = [(job, fs.jobs.outcome(job.number)) for job in sorted(fs.jobs.all())]
     infos = fs.list_status("/stored", recursive=True)
     return {
         "jobs": [[job.number, job.name, job.state, list(job.paths), outcome.file_count] for job, outcome in jobs],
+        "quotas": {
+            f"{quota.kind} {quota.name}": [quota.priority, quota.cached_quota_bytes, quota.pinned_quota_bytes]
+            for quota in fs.quotas.all()
+            if quota.is_set
+        },
         "watched": list(fs.synced_paths()),
         "xattr": {info.path: {name: value.hex() for name, value in info.xattr.items()} for info in infos if info.xattr},
     }
