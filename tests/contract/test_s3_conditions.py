@@ -11,11 +11,14 @@ from tests.support.storage.odd_service import Answer, OddService, Request, odd_s
 from tests.support.storage.s3_server import S3Server
 
 from pyalluxio import ufs
+from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlreadyExists, UfsError
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.interface import DEFAULT_FILE
 from pyalluxio.ufs.s3.multipart import PART_BYTES_MIN
+from pyalluxio.ufs.s3.s3 import S3Objects
+from pyalluxio.ufs.s3.settings import of_s3
 
 FAILED = s3_error(412, "PreconditionFailed")
 
@@ -107,6 +110,29 @@ async def test_a_service_that_fails_every_condition(
     odd.answer(lambda request: header in request.headers, FAILED)
     await check_conditions(store)
     assert s3.keys(bucket) == ["f"] and caplog.text.count("cannot decide") == 1
+
+
+@pytest.mark.parametrize("is_decided", [True, False])
+async def test_copies_are_probed_by_themselves(odd: OddService, s3: S3Server, bucket: str, is_decided: bool) -> None:
+    """Ceph 16 decides a PUT, and ignores the same header of a copy; elsewhere a comparison wastes a request."""
+
+    def copy(request: Request) -> Answer:
+        is_taken = request.path.rpartition("/")[2] in s3.keys(bucket)
+        return FAILED if is_decided and is_taken else odd.forwarded(without(request, "if-none-match"))
+
+    odd.serve(lambda request: {"x-amz-copy-source", "if-none-match"} <= request.headers.keys(), copy)
+    s3.put_many(bucket, ["source", "taken"])
+    options = s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint}
+    objects = S3Objects(of_s3(bucket, Configuration().with_mount_options(options)))
+    source = await objects.head("source")
+    assert source is not None
+    await objects.copy(source, "free", condition=ABSENT)
+    with pytest.raises(ConditionFailed):
+        await objects.copy(source, "taken", condition=ABSENT)
+    await objects.close()
+    methods = [request.method for request in odd.seen(lambda request: request.path.endswith("/free"))]
+    assert methods == (["PUT"] if is_decided else ["HEAD", "PUT"])
+    assert s3.keys(bucket) == ["free", "source", "taken"]
 
 
 async def test_a_lost_reply_to_the_probe_does_not_turn_conditions_off(

@@ -7,7 +7,8 @@ the request may be repeated.
 Other services decide some of these, refuse them, ignore the header and replace the object, or fail a condition that
 holds: Ceph 16 does so for every ETag in quotes. So each process tries a kind of condition once, with a hidden object,
 both where it holds and where it does not. Unless the service has passed both tests, the object is compared right before
-the request. Copies and completions are always compared there, since many services only check PutObject.
+the request. Many services only check PutObject. So a copy to a free key, the usual rename, is tried separately, and
+other copies and completions are always compared there.
 
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
 """
@@ -15,6 +16,7 @@ Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writ
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import secrets
 from collections.abc import Awaitable, Callable
@@ -45,7 +47,7 @@ class _Support(NamedTuple):
     """How a service treats one header.
 
     formats     those that it may accept, to be tried in this order; none if it fails every request with the header
-    is_decided  a PutObject succeeds exactly if its condition holds
+    is_decided  the request succeeds exactly if its condition holds
     """
 
     formats: tuple[str, ...]
@@ -73,7 +75,7 @@ class ConditionalWrites:
         self._reason = reason
         self._encryption = encryption
         self.is_trusted = False  # the service is known to decide all conditions
-        self._support: dict[str, _Support] = {}  # by header
+        self._support: dict[tuple[str, str], _Support] = {}  # by operation and header
         self._probing = asyncio.Lock()
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
@@ -126,7 +128,7 @@ class ConditionalWrites:
 
         Raises:   UfsError: nothing shows that it is stored. Copies and completions get their status before they end.
         """
-        if content_hash := _etag(reply.get("CopyObjectResult", reply)) or await find_own():
+        if content_hash := _etag(reply) or await find_own():
             return content_hash
         if "Key" in reply:  # the result of a completion
             return None
@@ -143,52 +145,66 @@ class ConditionalWrites:
         elif self.is_trusted:
             support = _Support(_FORMATS[header][:1], is_decided=True)
         else:
-            support = self._support.get(header) or await self._probe_once(key, header)
+            support = await self._probed("put_object", header, key)
             if not support.is_decided:
                 warn_of_gap(f"The bucket {self._bucket}", condition)
-        if not (support.is_decided and (self.is_trusted or operation == "put_object")):
+            elif (operation, condition) == ("copy_object", ABSENT):
+                support = await self._probed(operation, header, key)
+            elif operation != "put_object":
+                support = _Support(support.formats)
+        if not support.is_decided:
             await self._objects.compare(key, condition)
         return [{header: each.format(condition.content_hash)} for each in support.formats]
 
     # --- probing ---------------------------------------------------------------------------------------------------
 
-    async def _probe_once(self, beside: str, header: str) -> _Support:
-        """Find out how the service treats a header, and remember it.
+    async def _probed(self, operation: str, header: str, beside: str) -> _Support:
+        """Return how the service treats a header; the first call tries it.
 
         beside  a key that may be written; policies often allow only some prefixes
         """
-        async with self._probing:
-            if header not in self._support:
-                self._support[header] = await self._probe(beside, header)
-        return self._support[header]
+        if (operation, header) not in self._support:
+            async with self._probing:
+                if (operation, header) not in self._support:
+                    self._support[operation, header] = await self._probe(operation, header, beside)
+        return self._support[operation, header]
 
-    async def _probe(self, beside: str, header: str) -> _Support:
-        key = f"{beside[: beside.rfind('/') + 1]}.alluxio_probe.alluxio.0x{secrets.randbits(64):016X}.tmp"
-        may_exist = was_repeated = False
+    async def _probe(self, operation: str, header: str, beside: str) -> _Support:
+        source, target = _probe_key(beside), _probe_key(beside)
+        stored: set[str] = set()
+        was_repeated = False
 
-        async def put(value: str) -> str | None:
-            """Store the empty object with this value of the header; return its ETag, None if the condition fails."""
-            nonlocal may_exist, was_repeated
-            condition = {header: value} if value else {}
+        async def store(request: str, key: str, value: str) -> str | None:
+            """Store an empty object with this value of the header; return its ETag, None if the condition fails."""
+            nonlocal was_repeated
+            arguments: dict[str, Any] = {header: value} if value else {}
+            if request == "put_object":
+                arguments["Body"] = b""
+            else:
+                arguments["CopySource"] = {"Bucket": self._bucket, "Key": source}
             try:
-                reply = await self._send("put_object", Key=key, Body=b"", **condition, **self._encryption)
+                reply = await self._send(request, Key=key, **arguments, **self._encryption)
             except Exception as error:
                 reason = self._reason(error, beside)
                 if not value or not isinstance(reason, (AlreadyExists, UfsFileDoesNotExist)):
                     raise reason from None
                 if _was_repeated(error):
-                    may_exist = was_repeated = True
+                    was_repeated = True
+                    stored.add(key)
                 return None
-            may_exist = True
+            stored.add(key)
             return _etag(reply)
 
         unknown = _Support(_FORMATS[header])
+        probe = _probe_if_match if header == "IfMatch" else _probe_if_none_match
         try:
-            support = await (_probe_if_match if header == "IfMatch" else _probe_if_none_match)(put)
+            if operation == "copy_object":
+                await store("put_object", source, "")
+            support = await probe(functools.partial(store, operation, target))
         except (NotOffered, UfsAccessDenied):
             return unknown
         finally:
-            if may_exist:
+            for key in stored:
                 await self._delete(key)
         # A repeated request may have failed because of its own first attempt.
         return unknown if was_repeated and not support.is_decided else support
@@ -198,6 +214,10 @@ class ConditionalWrites:
             await self._objects.delete([key])
         except AlluxioError as error:
             log.warning("The empty object %s stays in the bucket %s: %s", key, self._bucket, error)
+
+
+def _probe_key(beside: str) -> str:
+    return f"{beside[: beside.rfind('/') + 1]}.alluxio_probe.alluxio.0x{secrets.randbits(64):016X}.tmp"
 
 
 async def _probe_if_none_match(put: Callable[[str], Awaitable[str | None]]) -> _Support:
@@ -218,7 +238,7 @@ async def _probe_if_match(put: Callable[[str], Awaitable[str | None]]) -> _Suppo
 
 
 def _etag(reply: Any) -> str:
-    return str(reply.get("ETag") or "").strip('"')
+    return str(reply.get("CopyObjectResult", reply).get("ETag") or "").strip('"')
 
 
 def _was_repeated(error: Exception) -> bool:
