@@ -112,7 +112,8 @@ _SENTENCES: dict[Cause, tuple[type[AlluxioError], str]] = {
     ),
     Cause.DENIED: (
         UfsAccessDenied,
-        "{at} denies access to {what}: allow it in the bucket's policy, or correct {keys}. It answers {reply}.",
+        "{at} denies access to {what}: allow {permission} in the bucket's policy, or correct {keys}. "
+        "It answers {reply}.",
     ),
     Cause.DISABLED: (UfsAccessDenied, "{at} denies access to {bucket}: {reply}. Ask the owner of its account."),
     Cause.ENCRYPTION_KEY: (
@@ -188,8 +189,8 @@ class _Failure(Struct, frozen=True):
     cause: Cause | None = None
 
 
-def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
-    """Translate an error of a library; `what` is the path or key of the request."""
+def translated(error: BaseException, place: Place, what: str, permission: str = "") -> AlluxioError:
+    """Translate an error of a library; `what` is the path or key of the request, `permission` what that needs."""
     if isinstance(error, AlluxioError):
         return error
     provider = _OF_PROVIDER.search(str(error))
@@ -203,6 +204,7 @@ def translated(error: BaseException, place: Place, what: str) -> AlluxioError:
         sentence.format(
             at=f"{place.service} at {shown_address(place.address)}",
             what=what,
+            permission=permission or "it",
             bucket=place.bucket,
             keys=place.keys,
             endpoint=place.endpoint_key,

@@ -37,6 +37,7 @@ from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_e
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
 from pyalluxio.ufs.s3.listing import PARSED
 from pyalluxio.ufs.s3.multipart import PartSums, S3Writer, copy_object, hash_of_parts
+from pyalluxio.ufs.s3.policy import permission_for
 from pyalluxio.ufs.s3.services import AMAZON, service_at
 from pyalluxio.ufs.s3.settings import S3Settings
 
@@ -101,7 +102,8 @@ class S3Objects(ObstoreObjects):
     def _reason(self, error: Exception, key: str) -> AlluxioError:
         if self._settings.region is None and code_of(error) in _MOVED:
             self._opening = None  # the next request reads the region again
-        return translated(error, self._place, f"{self._bucket}/{key}")
+        permission = permission_for(error) if self.type_name == "s3" else ""
+        return translated(error, self._place, f"{self._bucket}/{key}", permission)
 
     async def _ask(self, operation: str, **arguments: Any) -> Any:
         if not isinstance(arguments.get("Tagging"), str):
@@ -301,7 +303,7 @@ class S3Objects(ObstoreObjects):
         names = [{"Key": key} for key in keys]
         answer = await self.ask("delete_objects", keys[0], Delete={"Objects": names, "Quiet": True})
         for failure in answer.get("Errors", ()):
-            raise translated(_Refused(failure), self._place, f"{self._bucket}/{failure.get('Key')}")
+            raise self._reason(_Refused(failure), failure.get("Key", ""))
 
     async def delete_unchanged(self, objects: Sequence[Stored]) -> list[Stored]:
         changed = await self._delete_same_files([found for found in objects if not is_marker(found)])
@@ -348,7 +350,7 @@ class S3Objects(ObstoreObjects):
             except Exception as error:
                 # A refusal is final; a service that does not respond is asked again.
                 self._asks_for_owner = not hasattr(error, "response")
-                why = translated(error, self._place, self._bucket)
+                why = self._reason(error, "")
                 log.warning("Objects of %s have no owner, since its access list cannot be read: %s", self._bucket, why)
         return self._permissions
 
@@ -529,6 +531,8 @@ class S3Objects(ObstoreObjects):
 
 class _Refused(Exception):
     """The error for one object of many, in the form of botocore's errors."""
+
+    operation_name = "DeleteObjects"
 
     def __init__(self, failure: Any) -> None:
         super().__init__()
