@@ -508,6 +508,8 @@ def refusal_in(text: str) -> AlluxioError | None:
     The protocol of 2.9 carries only a status and a text, and reports of failed steps only a text. So each class of
     `REFUSALS` is recognized by its `MARKS`, one of which is in each of its sentences.
     """
+    if StorageUnavailable.MARK in text:
+        return None  # it quotes the answer to an earlier probe
     kind = next((kind for kind in REFUSALS if any(mark in text for mark in kind.MARKS)), None)
     return None if kind is None else _with_args(kind, (without_passwords(text),))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Container
 from typing import TYPE_CHECKING
 
 from pyalluxio import path as paths
@@ -22,6 +22,8 @@ from pyalluxio.errors import (
     FileIncomplete,
     InvalidArgument,
     NotFound,
+    refusal_in,
+    reworded,
 )
 
 if TYPE_CHECKING:
@@ -70,12 +72,12 @@ async def _wait(fs: PathCalls, path: str, files: dict[str, int], wait_s: float) 
     try:
         async with asyncio.timeout_at(ends_s):
             for file, file_id in files.items():
-                await _until_persisted(fs, file, file_id, ends_s)
+                await _until_persisted(fs, file, file_id, ends_s, files)
                 stored_count += 1
     except AlluxioError:
         raise
     except TimeoutError:
-        why = await fs._master.persist_failure(file)
+        why = (await fs._master.persist_failures()).get(file)
         because = f" The last attempt failed: {why}" if why else ""
         others_count = len(files) - stored_count - 1
         others = f" {others_count} more below {path} may be waiting." if others_count else ""
@@ -106,8 +108,11 @@ async def _request(fs: PathCalls, path: str, delay_ms: int | None) -> None:
     await fs._master.schedule_persistence(path, options.schedule_persistence(fs._defaults_at(path), wait_ms=delay_ms))
 
 
-async def _until_persisted(fs: PathCalls, path: str, file_id: int, ends_s: float) -> None:
-    """Poll until a file is persisted, wherever it is renamed to, or the one that replaces it. Log why it takes long."""
+async def _until_persisted(fs: PathCalls, path: str, file_id: int, ends_s: float, awaited: Container[str]) -> None:
+    """Poll until a file is persisted, wherever it is renamed to, or the one that replaces it. Log why it takes long.
+
+    Raises:   the storage's refusal of this file or of another `awaited` one: the master names only the last few.
+    """
     now_s = asyncio.get_running_loop().time
     asks_s, reported, requested_id = now_s() + REPORT_AFTER_S, "", file_id
     while True:
@@ -136,10 +141,22 @@ async def _until_persisted(fs: PathCalls, path: str, file_id: int, ends_s: float
         await asyncio.sleep(POLL_S)
         if now_s() >= asks_s:
             asks_s = now_s() + REPORT_AFTER_S
-            why = await fs._master.persist_failure(path)
+            failures = await fs._master.persist_failures()
+            for file, why in failures.items():
+                if file == path or file in awaited:
+                    await _raise_if_refused(fs, file, why)
+            why = failures.get(path, "")
             if why not in ("", reported):
                 log.warning("%s is not persisted yet, waiting for up to %.0f s more: %s", path, ends_s - now_s(), why)
                 reported = why
+
+
+async def _raise_if_refused(fs: PathCalls, path: str, why: str) -> None:
+    """Raise the reason of a failed attempt if it is final, and the file still waits at this path."""
+    with contextlib.suppress(NotFound):
+        if (refusal := refusal_in(why)) and not (await _status(fs, path)).is_persisted:
+            state = f"{path} is not persisted; it stays in the cache, and the master keeps trying."
+            raise reworded(refusal, f"{state} The last attempt failed: {why}")
 
 
 async def _new_path(fs: PathCalls, path: str, file_id: int) -> str | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pyalluxio.errors import AlluxioError, Status
+from pyalluxio.errors import AlluxioError, ObjectArchived, Status, StorageRefused, UfsRefused
 
 # Clients repeat a request after 500 and 503.
 STATUS_OF = {
@@ -23,6 +23,7 @@ STATUS_OF = {
     "InvalidArgument": 400,
     "InvalidBucketName": 400,
     "InvalidDigest": 400,
+    "InvalidObjectState": 403,
     "InvalidPart": 400,
     "InvalidPartOrder": 400,
     "InvalidRange": 416,
@@ -44,6 +45,7 @@ STATUS_OF = {
     "ObjectExistsAsDirectory": 409,
     "ObjectParentIsFile": 409,
     "PreconditionFailed": 412,
+    "QuotaExceeded": 403,  # as in Ceph
     "RequestTimeTooSkewed": 403,
     "RequestTimeout": 400,
     "ServiceUnavailable": 503,
@@ -51,6 +53,7 @@ STATUS_OF = {
     "SlowDown": 503,
     "XAmzContentSHA256Mismatch": 400,
 }
+_CODE_OF_CLASS = {ObjectArchived: "InvalidObjectState", UfsRefused: "QuotaExceeded", StorageRefused: "InvalidRequest"}
 _CODE_OF = {
     Status.PERMISSION_DENIED: "AccessDenied",
     Status.NOT_FOUND: "NoSuchKey",
@@ -84,7 +87,10 @@ class Refusal(Exception):
     @classmethod
     def of(cls, error: AlluxioError | Refusal) -> Refusal:
         """Return what a client gets for an error."""
-        return error if isinstance(error, Refusal) else cls(_CODE_OF.get(error.status, "InternalError"), str(error))
+        if isinstance(error, Refusal):
+            return error
+        of_class = (code for kind, code in _CODE_OF_CLASS.items() if isinstance(error, kind))
+        return cls(next(of_class, _CODE_OF.get(error.status, "InternalError")), str(error))
 
 
 class NotVerified(Refusal):

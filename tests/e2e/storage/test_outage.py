@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
+import re
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -13,7 +14,7 @@ import fsspec
 import pytest
 from botocore.exceptions import ClientError
 
-from pyalluxio.errors import StorageUnavailable
+from pyalluxio.errors import ObjectArchived, StorageRefused, StorageUnavailable, UfsAccessDenied, UfsRefused
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import mounted, proxy
 from tests.support.e2e.cluster import Cluster, running
@@ -58,6 +59,7 @@ class Outage:
 class Setting(NamedTuple):
     cluster: Cluster
     new_outage: Callable[[str], Outage]
+    service: OddService
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +77,7 @@ def setting(tmp_path_factory: pytest.TempPathFactory, s3: S3Server) -> Iterator[
         with cluster.file_system() as fs:
             assert fs.exists("/away/listed/cached")
         wait_until(lambda: "is unavailable, so known" in cluster.master.log_text(), 30, "the master's probe")
-        yield Setting(cluster, new_outage)
+        yield Setting(cluster, new_outage, service)
         for outage in outages:
             outage.ended.set()
 
@@ -229,3 +231,145 @@ def test_official_client(setting: Setting, shells: OfficialShells) -> None:
     for words in (("ls", "/away/unlisted"), ("cat", "/away/unlisted/f")):
         outcome = shells.fs(setting.cluster.client, *words)
         assert (outcome.code != 0, MARK in outcome.text, "attempts" in outcome.text) == (True, True, False)
+
+
+def test_doctor_names_storage_and_cause(setting: Setting) -> None:
+    """It found nothing while every request was refused."""
+    outage = setting.new_outage("stale")
+    outage.begin(s3_error(400, "ExpiredToken"))
+    with setting.cluster.file_system() as fs, pytest.raises(StorageUnavailable, match="expired"):
+        fs.exists("/stale/unlisted/f")
+    wait_until(lambda: re.search(f"{outage.bucket}/? is unavailable", setting.cluster.master.log_text()), 30, "a probe")
+    report = setting.cluster.alluxio("info", "doctor", "problems", "--strict")
+    outage.ended.set()
+    assert re.search(f"s3://{outage.bucket}/? at /stale is unavailable: .*credentials have expired", report.stdout)
+    assert report.returncode == 1
+
+
+# --- final answers about single objects ----------------------------------------------------------------------------
+
+
+def refusing(setting: Setting, name: str, answer: Answer) -> str:
+    """Mount a bucket that refuses every request for the content of keys with "cold" in them; return its name."""
+    bucket = setting.new_outage(name).bucket
+
+    def is_refused(request: Request) -> bool:
+        named = f"{request.path} {request.headers.get('x-amz-copy-source')} {request.body[:999]!r}"
+        return bucket in request.path and "cold" in named and request.method != "HEAD"
+
+    setting.service.answer(is_refused, answer)
+    return bucket
+
+
+@pytest.fixture(scope="module")
+def endpoint(setting: Setting, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
+    with proxy.running(tmp_path_factory.mktemp("endpoint"), setting.cluster.client) as running_proxy:
+        yield running_proxy.s3()
+
+
+@pytest.mark.parametrize(
+    ("name", "answer", "kind", "number", "code"),
+    [
+        ("archive", s3_error(403, "InvalidObjectState"), ObjectArchived, errno.EACCES, "InvalidObjectState"),
+        ("policy", s3_error(403, "AccessDenied"), UfsAccessDenied, errno.EACCES, "AccessDenied"),
+        ("quota", s3_error(403, "QuotaExceeded"), UfsRefused, errno.ENOSPC, "QuotaExceeded"),
+        ("novel", s3_error(400, "Novel"), StorageRefused, errno.EIO, "InvalidRequest"),
+    ],
+)
+def test_final_answers(
+    setting: Setting,
+    s3: S3Server,
+    endpoint: Any,
+    name: str,
+    answer: Answer,
+    kind: type[OSError],
+    number: int,
+    code: str,
+) -> None:
+    """They were repeated for minutes, a rename copied the other files each time, and the error was another one."""
+    bucket, cold = refusing(setting, name, answer), f"/{name}/listed/cold"
+    files = fsspec.filesystem("alluxio", target=setting.cluster.address, skip_instance_cache=True)
+    with setting.cluster.file_system() as fs:
+        calls: list[Callable[[], Any]] = [
+            lambda: fs.read_bytes(cold),
+            lambda: files.cat(cold),
+            lambda: fs.rename(cold, f"/{name}/moved"),
+            lambda: fs.write_bytes(f"{cold}er", b"x", write_type="CACHE_THROUGH"),
+            lambda: fs.write_bytes(f"{cold}est", bytes(1 << 20), write_type="THROUGH"),
+            lambda: fs.create_directory(f"/{name}/cold", write_type="CACHE_THROUGH"),
+            lambda: files.rm(cold),
+            lambda: fs.rename(f"/{name}/listed", f"/{name}/moved"),
+        ]
+        for call in calls:
+            with pytest.raises(kind) as caught:
+                call()
+            assert caught.value.errno == number
+        assert "Nothing was renamed" in str(caught.value)
+        assert [each.name for each in fs.list_status(f"/{name}/listed")] == ["cached", "cold"]
+    assert len(setting.service.seen(lambda one: (one.method, one.path) == ("PUT", f"/{bucket}/moved/cached"))) == 1
+    for send in (endpoint.get_object, endpoint.put_object, endpoint.delete_object):
+        with proxy.refused(code):
+            send(Bucket=name, Key="listed/cold")
+    assert s3.keys(bucket) == sorted(KEYS)
+
+
+def test_a_rename_that_may_not_delete_says_so(setting: Setting, s3: S3Server) -> None:
+    """A user who believes that nothing has happened would pay for both copies."""
+    bucket = setting.new_outage("kept").bucket
+    setting.service.answer(lambda one: bucket in one.path and "delete" in one.query, s3_error(403, "AccessDenied"))
+    with setting.cluster.file_system() as fs, pytest.raises(PermissionError, match="The copy moved is complete"):
+        fs.rename("/kept/listed", "/kept/moved")
+    assert {*KEYS, "moved/cached", "moved/cold"} <= set(s3.keys(bucket))
+
+
+def test_refused_files_stay_and_are_persisted_later(setting: Setting, s3: S3Server) -> None:
+    """A caller waited for its whole limit. The files are the only copies, and must outlast the refusal."""
+    bucket, is_allowed = setting.new_outage("later").bucket, threading.Event()
+    setting.service.answer(
+        lambda one: bucket in one.path and one.method == "PUT" and not is_allowed.is_set(),
+        s3_error(403, "AccessDenied"),
+    )
+    keys = {f"listed/{number}" for number in range(12)}  # more than the master names
+    with setting.cluster.file_system() as fs:
+        for key in keys:
+            fs.write_bytes(f"/later/{key}", b"x", write_type="ASYNC_THROUGH")
+        with pytest.raises(PermissionError, match="stays in the cache.*denies access"):
+            fs.persist("/later/listed", wait_s=60)
+        is_allowed.set()
+        fs.persist("/later/listed", wait_s=60)
+    assert keys <= set(s3.keys(bucket))
+
+
+@pytest.mark.full
+def test_final_answers_in_commands_and_jobs(setting: Setting) -> None:
+    refusing(setting, "jobs", s3_error(403, "InvalidObjectState"))
+    for words in ("cat /jobs/listed/cold", "distributedLoad /jobs/listed", "distributedCp /jobs/listed /thawed"):
+        outcome = setting.cluster.alluxio("fs", *words.split())
+        assert outcome.returncode and "restore it" in outcome.stdout + outcome.stderr, outcome
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_final_answers_on_a_mount(setting: Setting, s3: S3Server, tmp_path: Path) -> None:
+    """Programs skip their caches and lock files on EROFS, and fail on EACCES."""
+    refusing(setting, "glacier", s3_error(403, "InvalidObjectState"))
+    refusing(setting, "odd", s3_error(400, "Novel"))
+    s3.put(bucket := s3.new_bucket(), "d/f")
+    with setting.cluster.file_system() as fs:
+        fs.mount("/fixed", f"s3://{bucket}/", properties=s3.options, read_only=True)
+    with mounted.host(tmp_path, setting.cluster.client) as host:
+        folder = host.mount().folder
+        for name, text in (("glacier", "Permission denied"), ("odd", "Input/output error")):
+            for command in ("cat listed/cold", "mv listed moved"):
+                assert text in host.run(f"cd {folder}/{name} && {command} 2>&1", code=1)
+        changes = (
+            "touch n",
+            "bash -c 'echo x > d/f'",
+            "mkdir n",
+            "rm d/f",
+            "mv d e",
+            "chmod 600 d/f",
+            "truncate -s 0 d/f",
+        )
+        for command in (*changes, "ln -s d n", "bash -c 'echo x >> d/f'"):
+            assert "Read-only file system" in host.run(f"cd {folder}/fixed && {command} 2>&1", code=1), command

@@ -57,6 +57,7 @@ CASES = {
     "silent-workers": (with_worker(last_contact_ms=NOW_MS - 31_000), "w1:29999 (for 31 s)", "process start worker"),
     "lost-storage": (with_worker(lost_storage={"MEM": ["/mnt/a"]}), "/mnt/a of w1:29999", "Repair"),
     "stuck-calls": ({"stuck_calls": 2}, "2 calls wait for more than 10 s", "Calls"),
+    "storage-unavailable": ({"outages": {1: "No route."}}, "/data at / is unavailable: No route.", "Remove that cause"),
     "persists-fail": ({"persists_fail": True}, "could not be written to the under storage", "To be persisted"),
     "damaged-files": ({"damaged_count": 2, "damaged_paths": ["/d/f"]}, "/d/f and 1 other", "write these files again"),
     "reverted-files": (

@@ -480,8 +480,8 @@ class MasterClient:
         request = pb.GetJobProgressPRequest(jobDescription=pb.JobDescription(type="load", path=path), options=options)
         return str((await self.call(method(FILES, "GetJobProgress"), request)).progressReport)
 
-    async def persist_failure(self, path: str) -> str:
-        """Return why the last attempt to persist a file failed; "" if that is not known, as by official masters."""
+    async def persist_failures(self) -> dict[str, str]:
+        """Return why the last attempts to persist files failed, by path; nothing from official masters."""
         from pyalluxio.wire.gen import job_master_pb2
 
         try:
@@ -489,8 +489,8 @@ class MasterClient:
                 request = job_master_pb2.GetJobServiceSummaryPRequest()
                 reply = await self.call(method(JOBS, "GetJobServiceSummary"), request)
         except (AlluxioError, TimeoutError):
-            return ""
-        return next((job.errorMessage for job in reply.summary.recentFailures if path in job.affectedPaths), "")
+            return {}
+        return {path: job.errorMessage for job in reversed(reply.summary.recentFailures) for path in job.affectedPaths}
 
     async def mount(self, path: str, ufs_uri: str, options: Any) -> None:
         """Mount; after a lost answer, check the mount table, since masters refuse a second mount."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import stat
 
-from pyalluxio.errors import PermissionDenied
+from pyalluxio.errors import PermissionDenied, ReadOnly
 from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel.refusals import Refused
@@ -23,7 +23,7 @@ async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -
         if values or needs_mode:
             await fs.set_attribute(path, xattr=values, mode=wanted.mode if needs_mode else None)
     except PermissionDenied as error:
-        if needs_mode:
+        if needs_mode and not isinstance(error, ReadOnly):
             raise Refused(errno.EPERM, str(error)) from error
         raise
     stored.mode, stored.xattr = wanted.mode, wanted.xattr
@@ -44,4 +44,4 @@ async def change_owner(tree: Tree, path: str, stored: Attributes, owner: str, gr
             await tree.fs.set_attribute(path, owner=owner)
             stored.owner = owner
     except PermissionDenied as error:
-        raise Refused(errno.EPERM, str(error)) from error
+        raise Refused(errno.EROFS if isinstance(error, ReadOnly) else errno.EPERM, str(error)) from error

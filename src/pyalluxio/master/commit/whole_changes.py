@@ -26,7 +26,16 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError, Busy, DiskFull, NotLeader, Unavailable, Unknown
+from pyalluxio.errors import (
+    AlluxioError,
+    Busy,
+    DiskFull,
+    NotLeader,
+    StorageRefused,
+    UfsAccessDenied,
+    Unavailable,
+    Unknown,
+)
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock, PathLocks
 from pyalluxio.master.commit.pipeline import Batch, Pipeline
@@ -238,7 +247,8 @@ class WholeChanges:
             except AlluxioError as error:
                 if not fence.holds():
                     return
-                if isinstance(error, (Unknown, Unavailable)):
+                # Half of it may be done, so it also waits for credentials that are being renewed.
+                if isinstance(error, (Unknown, Unavailable, UfsAccessDenied, StorageRefused)):
                     attempts += 1
                     is_passing = whole.is_retried
                 else:

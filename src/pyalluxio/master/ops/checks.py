@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AccessDenied, FileDoesNotExist, FileReplaced
+from pyalluxio.errors import AccessDenied, FileDoesNotExist, FileReplaced, ReadOnly
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import UfsMode
 from pyalluxio.master.ops.context import ReadContext
@@ -242,7 +242,7 @@ def check_writable_mount(context: ReadContext, path: str) -> None:
     """
     mount = context.mounts.mount_of(path)
     if mount.read_only:
-        raise AccessDenied(f"{path} is in the read-only mount point {mount.path}.")
+        raise ReadOnly(f"{path} is in the read-only mount point {mount.path}.")
 
 
 def check_ufs_mode(context: ReadContext, path: str, operation: str) -> None:

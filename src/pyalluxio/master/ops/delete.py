@@ -17,7 +17,15 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FailedPrecondition, FileDoesNotExist, InvalidPath
+from pyalluxio.errors import (
+    AccessDenied,
+    DirectoryNotEmpty,
+    FailedPrecondition,
+    FileDoesNotExist,
+    InvalidPath,
+    ReadOnly,
+    refusal_in,
+)
 from pyalluxio.journal.entries import (
     LOST,
     DeleteBlockEntry,
@@ -331,7 +339,8 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
             context = yield
     deletion.delete(context, request.path, top)
     if deletion.failure_count:
-        raise FailedPrecondition(deletion.describe_failures())
+        text = deletion.describe_failures()
+        raise refusal_in(text) or FailedPrecondition(text)
     if request.alluxio_only and request.sync_parent_next_time is not None:
         context.emit(UpdateInodeDirectoryEntry(top.parent_id, direct_children_loaded=not request.sync_parent_next_time))
 
@@ -490,7 +499,7 @@ def _check_mounts(context: ReadContext, request: DeleteRequest) -> None:
         )
     read_only = [mount.path for mount in inside if mount.read_only]
     if read_only:
-        raise AccessDenied(f"{request.path} contains read-only mount points: {', '.join(read_only)}.")
+        raise ReadOnly(f"{request.path} contains read-only mount points: {', '.join(read_only)}.")
 
 
 def _unmount(context: OpContext, path: str) -> None:

@@ -20,6 +20,7 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidArgument,
     InvalidPath,
+    ReadOnly,
     Unknown,
 )
 from pyalluxio.ids import ROOT_INODE_ID
@@ -149,7 +150,7 @@ def _check(context: ReadContext, request: MountRequest) -> None:
     old, mounts = _without_old(context, request)
     parent_mount = mounts.mount_of(path) if path != paths.ROOT else None
     if parent_mount is not None and parent_mount.read_only and not context.settings.mounts_in_read_only:
-        raise AccessDenied(f"{path} is in the read-only mount point {parent_mount.path}.")
+        raise ReadOnly(f"{path} is in the read-only mount point {parent_mount.path}.")
     _check_place(found, old)
     if old is not None:
         unmount.check(context, path)

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import Unavailable, Unknown
+from pyalluxio.errors import AlluxioError, Unavailable, Unknown, refusal_in
 
 
 class MakeDirectory(Struct, frozen=True):
@@ -263,6 +263,11 @@ class StepResult(Struct, frozen=True):
     new_hashes: Sequence[NewHash] = ()  # Rename
 
 
+def failure(text: str) -> AlluxioError:
+    """Return the error of a failed step: the storage's final answer if `text` quotes one, else Unknown as in 2.9."""
+    return refusal_in(text) or Unknown(text)
+
+
 class DirectoryVanished(Unknown):
     """A directory to be renamed or changed, or a path below it, no longer exists in the under storage.
 
@@ -305,11 +310,11 @@ class UfsResults(Struct):
     def done_at(self, path: str) -> StepResult:
         """Return the result for a path whose step must have succeeded.
 
-        Raises:  StalePlan: no step was planned for it.  Unknown: it failed.
+        Raises:  StalePlan: no step was planned for it.  `failure`: it failed.
         """
         result = self.at(path)
         if result.error is not None:
-            raise Unknown(f'The under storage of "{path}" could not be changed: {result.error}')
+            raise failure(f'The under storage of "{path}" could not be changed: {result.error}')
         return result
 
 

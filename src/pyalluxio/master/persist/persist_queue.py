@@ -42,6 +42,7 @@ class PersistTask(Struct, gc=False):
     due_ms: int
     since_ms: int
     failures: int = 0
+    is_final: bool = False  # the storage has refused the last attempt, and no caller has asked again since
     refusals: int = 0  # in a row
     ordered_until_ms: int = 0
     ordered_from: int | None = None  # a worker; None is the master itself
@@ -79,7 +80,11 @@ class PersistQueue:
             self._tasks[file_id] = task
             task.turn = self._turns.put(file_id)
         else:
-            task.due_ms = min(task.due_ms, due_ms)
+            task.due_ms, task.is_final = min(task.due_ms, due_ms), False
+
+    def is_final(self, file_id: int) -> bool:
+        task = self._tasks.get(file_id)
+        return task is not None and task.is_final
 
     def is_due(self, file_id: int, at_ms: int) -> bool:
         task = self._tasks.get(file_id)
@@ -173,7 +178,7 @@ class PersistQueue:
         if (task := self._ordered.pop(file_id, None)) is not None:
             task.ordered_until_ms = 0
 
-    def failed(self, file_id: int, now_ms: int, *, is_refused: bool = False) -> None:
+    def failed(self, file_id: int, now_ms: int, *, is_refused: bool = False, is_final: bool = False) -> None:
         """Record a failed attempt: the file is due again after a pause that doubles.
 
         is_refused  the storage is full or read-only: the first pause is a minute
@@ -183,6 +188,7 @@ class PersistQueue:
             task.ordered_until_ms = 0
             self._ordered.pop(file_id, None)
             task.failures += 1
+            task.is_final = is_final
             task.refusals = task.refusals + 1 if is_refused else 0
             retries, count = (REFUSED_RETRIES, task.refusals) if is_refused else (RETRIES, task.failures)
             task.due_ms = now_ms + retries.longest_pause_ms(count)

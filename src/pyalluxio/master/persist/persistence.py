@@ -23,7 +23,7 @@ from typing import Any, Protocol
 
 from msgspec import Struct, field
 
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, UfsRefused
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly, UfsRefused, refusal_in
 from pyalluxio.journal.entries import TO_BE_PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.published_files import Content
@@ -89,11 +89,14 @@ class PersistHistory(Struct):
         self.recent.appendleft(attempt)
         if attempt.error:
             # A file that is retried repeatedly must not hide the errors of others.
-            for earlier in [one for one in self.failures if one.file_id == attempt.file_id]:
-                self.failures.remove(earlier)
+            self.forget_failure(attempt.file_id)
             self.failures.appendleft(attempt)
         else:
             self.persisted_count += 1
+
+    def forget_failure(self, file_id: int) -> None:
+        for earlier in [one for one in self.failures if one.file_id == file_id]:
+            self.failures.remove(earlier)
 
 
 class Order(Struct, frozen=True):
@@ -198,6 +201,12 @@ class Persistence:
         found = ((file_id, why) for file_id, why in self._reasons.items() if file_id in file_ids)
         return next((f"{self.path_of(file_id)}: {why}" for file_id, why in found), "")
 
+    def refusal_of(self, file_id: int) -> str:
+        """Return the storage's final answer to the last attempt for a file; "" if there was none."""
+        if (why := self._reasons.get(file_id)) and refusal_in(why):
+            return why
+        return "the under storage refuses it; its worker's log has the reason" if self._queue.is_final(file_id) else ""
+
     def damaged_files(self) -> list[int]:
         """Return the files whose last attempt found a damaged only copy; some may have been deleted since."""
         return [file_id for file_id, why in self._reasons.items() if NO_GOOD_COPY in why]
@@ -289,6 +298,10 @@ class Persistence:
     # --- the queue -------------------------------------------------------------------------------------------------
 
     def add(self, file_id: int, wait_ms: int = 0) -> None:
+        """Queue a file. An earlier refusal is forgotten, since a caller that asks again may have removed its cause."""
+        if self.refusal_of(file_id):
+            self._reasons.pop(file_id, None)
+            self.history.forget_failure(file_id)
         self._queue.add(file_id, self._now_ms(), wait_ms)
 
     def forget_deleted(self, changed: Iterable[int], read: Callable[[], View]) -> None:
@@ -404,6 +417,10 @@ class Persistence:
         self, worker_id: int, persisted: Mapping[int, str | None], failed: Mapping[int, str] = _NO_FAILURES
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
+        for file_id, why in failed.items():
+            if refusal := refusal_in(why):  # the worker does not try again by itself
+                is_refused = isinstance(refusal, (UfsRefused, ReadOnly))
+                self._queue.failed(file_id, self._now_ms(), is_refused=is_refused, is_final=True)
         for file_id, why in list(failed.items())[-RECENT_MAX:]:
             self._ended(file_id, error=why)
         if persisted:
@@ -573,7 +590,7 @@ class Persistence:
             await self._write(task)
         except AlluxioError as error:
             self._ended(task.file_id, error=error)
-            self._queue.failed(task.file_id, self._now_ms(), is_refused=isinstance(error, UfsRefused))
+            self._queue.failed(task.file_id, self._now_ms(), is_refused=isinstance(error, (UfsRefused, ReadOnly)))
             # A storage that refuses this file probably refuses the next one, too: do not try a million in a row.
             await asyncio.sleep(CHECK_INTERVAL_S)
             return

@@ -230,6 +230,7 @@ class MasterPages:
             leaders=master.takeovers.leaders,
             stuck_calls=master.calls.under_way.stuck_count(),
             is_persisting=is_serving and bool(master.persistence.running()),
+            outages=master.file_system.under_storages.outages(),
             persists_fail=self._persists_fail(now_ms),
             lost_file_count=missing.file_count,
             lost_paths=lost_paths,

@@ -16,6 +16,7 @@ from typing import ParamSpec, TypeVar
 from pyalluxio.errors import (
     AlluxioError,
     InvalidArgument,
+    ReadOnly,
     UfsAccessDenied,
     UfsError,
     UfsFileDoesNotExist,
@@ -31,7 +32,7 @@ THREADS_MAX = 16
 # ext4, xfs and NFS clients block inside the system call; 16 such calls keep a disk busy without starving the two
 # or four cores a cache node usually has.
 threads = FairThreads(THREADS_MAX, thread_name_prefix="ufs-local")
-_REFUSALS = (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EFBIG)
+_REFUSALS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 
 async def in_thread(function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
@@ -71,6 +72,8 @@ def _translated(error: OSError) -> AlluxioError:
         return UfsFileDoesNotExist(f"Under storage path {where} does not exist.")
     if error.errno in (errno.EACCES, errno.EPERM):
         return UfsAccessDenied(f"Under storage denies access to {where} on {socket.gethostname()}: {error.strerror}.")
+    if error.errno == errno.EROFS:
+        return ReadOnly(f"Under storage refuses writes at {where} on {socket.gethostname()}: Read-only file system.")
     if error.errno in _REFUSALS:
         return UfsRefused(f"Under storage refuses writes at {where} on {socket.gethostname()}: {error.strerror}.")
     if error.errno == errno.EISDIR:

@@ -26,7 +26,7 @@ import hashlib
 import logging
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from itertools import groupby, islice
 from operator import itemgetter
 from tempfile import SpooledTemporaryFile
@@ -35,6 +35,7 @@ from urllib.parse import quote
 import msgspec
 
 from pyalluxio.errors import (
+    REFUSALS,
     AlluxioError,
     AlreadyExists,
     DirectoryNotEmpty,
@@ -42,6 +43,7 @@ from pyalluxio.errors import (
     NotLeader,
     UfsAccessDenied,
     UfsFileDoesNotExist,
+    reworded,
 )
 from pyalluxio.path import is_temporary
 from pyalluxio.ufs import attributes
@@ -501,11 +503,13 @@ class ObjectUfs(Ufs):
                 await self._copy_all(old, new, page.objects, goes_on, on_new_hash)
         except NotLeader:
             raise  # the next leader continues
-        except AlluxioError:
-            if not goes_on:
-                await self._remove_copies(old, new, copied, confirm)
-                await self._objects.delete([sign])
-            raise
+        except AlluxioError as error:
+            with _saying(f"{source} is whole, but copies of some of its files stay at {target}: delete them."):
+                if not goes_on:
+                    await self._remove_copies(old, new, copied, confirm)
+                    await self._objects.delete([sign])
+            with _saying(f"Some files are at {target} already." if goes_on else "Nothing was renamed."):
+                raise error
         # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
         copied.sort(key=lambda found: found.key, reverse=True)
         await self._delete_copied(copied, old, new, confirm)
@@ -519,7 +523,8 @@ class ObjectUfs(Ufs):
             changed: list[Stored] = []
             for begin in range(0, len(copied), DELETED_AT_ONCE):
                 await _ask(confirm)
-                changed += await self._objects.delete_unchanged(copied[begin : begin + DELETED_AT_ONCE])
+                with _saying(f"The copy {new} is complete; delete what is left of {old} when that is allowed."):
+                    changed += await self._objects.delete_unchanged(copied[begin : begin + DELETED_AT_ONCE])
             if not changed:
                 return
             if copies < COPIES_MAX:
@@ -670,6 +675,15 @@ class _TreeOfKeys:
             found.append((at, _directory_status(name, self._permissions)))
         self._above = directory
         return True
+
+
+@contextmanager
+def _saying(progress: str) -> Iterator[None]:
+    """Add what was done so far to a final error, after which no one completes the operation."""
+    try:
+        yield
+    except REFUSALS as error:
+        raise reworded(error, f"{error} {progress}") from None
 
 
 async def _ask(confirm: Confirm | None) -> None:

@@ -41,6 +41,7 @@ class MasterFacts(Struct, frozen=True):
     leaders          recent leaders, the latest first
     stuck_calls      calls that have waited for more than 10 s
     is_persisting    whether files are being written to the under storage now
+    outages          why under storages are unavailable, by mount
     persists_fail    whether persisting files has failed recently
     lost_file_count  files that cannot be read, since no worker and no under storage has one of their blocks
     lost_paths       some of these, which the reader may see
@@ -82,6 +83,7 @@ class MasterFacts(Struct, frozen=True):
     stuck_calls: int = 0
     is_persisting: bool = False
     persists_fail: bool = False
+    outages: Mapping[int, str] = field(default_factory=dict)
     lost_file_count: int = 0
     lost_paths: Sequence[str] = ()
     damaged_count: int = 0

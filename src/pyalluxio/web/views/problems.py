@@ -16,6 +16,7 @@ from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
+from pyalluxio.passwords import without_passwords
 from pyalluxio.path import without_mark
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
 from pyalluxio.web.sources.master_facts import MasterFacts
@@ -34,7 +35,7 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
     """Return the problems that this master sees, and those that the other masters have reported to it; errors first."""
     own = [*_of_this_master(facts, members), *_of_quorum(members)]
     if facts.is_serving:
-        own += [*_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
+        own += [*_of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
 
 
@@ -177,6 +178,19 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         text = "Recently files could not be written to the under storage; this is retried."
         fix = 'The leader\'s page "To be persisted" has the errors.'
         yield Problem("persists-fail", WARNING, text, fix, link="/persisting")
+
+
+def _of_storages(facts: MasterFacts) -> Iterator[Problem]:
+    away = [mount for mount in facts.mounts if mount.mount_id in facts.outages]
+    texts = [
+        f"The under storage {mount.ufs_uri} at {mount.path} is unavailable: {facts.outages[mount.mount_id]}"
+        for mount in away[:NAMED_MAX]
+    ]
+    if len(away) > NAMED_MAX:
+        texts.append(f"So is that at {_named([mount.path for mount in away[NAMED_MAX:]])}.")
+    if texts:
+        fix = "Remove that cause; the leader then continues by itself. alluxio fs updateMount replaces a mount's keys."
+        yield Problem("storage-unavailable", ERROR, without_passwords(" ".join(texts)), fix)
 
 
 def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:

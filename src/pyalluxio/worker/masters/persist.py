@@ -20,6 +20,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from pyalluxio.errors import (
+    REFUSALS,
     AlluxioError,
     BlockDoesNotExist,
     DataLoss,
@@ -27,7 +28,6 @@ from pyalluxio.errors import (
     NotFound,
     UfsError,
     UfsFileDoesNotExist,
-    UfsRefused,
     Unavailable,
 )
 from pyalluxio.ids import BlockId
@@ -176,7 +176,7 @@ class Persister:
         file_id = order.file_id
         self._reasons[file_id] = str(error)
         failures = self._failures.get(file_id, 0) + 1
-        if isinstance(error, (BlockDoesNotExist, DataLoss, UfsRefused)) or failures >= RETRY.attempts_max:
+        if isinstance(error, (BlockDoesNotExist, DataLoss, *REFUSALS)) or failures >= RETRY.attempts_max:
             log.error("File %d was not persisted; the master chooses the worker that tries next: %s", file_id, error)
             self._leave(file_id)
             return

@@ -13,6 +13,7 @@ from pyalluxio.errors import (
     FailedPrecondition,
     FileDoesNotExist,
     InvalidPath,
+    ReadOnly,
 )
 from pyalluxio.journal.entries import (
     PERSISTED,
@@ -55,10 +56,10 @@ REFUSED = {
     "is a mount point": (DeleteRequest("/m/b", recursive=True), AccessDenied, "--deleteMountPoint/-m"),
     "contains a read-only mount point": (
         DeleteRequest("/r", recursive=True, delete_mount_point=True),
-        AccessDenied,
+        ReadOnly,
         "read-only mount points: /r/o",
     ),
-    "below a read-only mount point": (DeleteRequest("/r/o/f"), AccessDenied, "/r/o/f is in the read-only"),
+    "below a read-only mount point": (DeleteRequest("/r/o/f"), ReadOnly, "/r/o/f is in the read-only"),
 }
 
 

@@ -102,7 +102,7 @@ class PersistRun(OwnRun):
                 inode = context.tx.get(INODES, file_id)
                 if inode is None or _is_beyond_recovery(context, inode):
                     continue
-                if inode.persistence_state not in (PERSISTED, TO_BE_PERSISTED):
+                if inode.persistence_state not in (PERSISTED, TO_BE_PERSISTED) or self._persistence.refusal_of(file_id):
                     schedule_persist.queue(context, inode, path, 0)
 
         if ready:
@@ -137,7 +137,7 @@ class PersistRun(OwnRun):
                     for file_id, path in followed[first : first + LOOKED_AT_ONCE]
                 ]
             for file_id, path, inode in some:
-                if inode is None or inode.persistence_state != TO_BE_PERSISTED:
+                if inode is None or inode.persistence_state != TO_BE_PERSISTED or self._persistence.refusal_of(file_id):
                     self._ended(file_id, path, inode)
             await asyncio.sleep(0)
         self.waits_for = self._persistence.reason_of(self._followed)
@@ -152,6 +152,8 @@ class PersistRun(OwnRun):
             self.done(path, inode.length_bytes)
         elif inode.persistence_state == LOST:
             self.failed(path, WHY_LOST)
+        elif refusal := self._persistence.refusal_of(file_id):
+            self.failed(path, f"it stays in the cache, and the master keeps trying: {refusal}")
         else:
             self.failed(path, "it could not be persisted in time, or its path is excluded from persisting")
 

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TypeVar
 
-from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import AlluxioError, StorageUnavailable, UfsError, UfsFileDoesNotExist, refusal_in
 from pyalluxio.retry import RetryPolicy, now_s
 from pyalluxio.ufs.interface import UnsortedListing
 
@@ -141,8 +141,11 @@ class StorageHealth:
         self._suspect_in(SLOW_S)
 
     def _deadline_s(self, began_s: float) -> float:
+        soonest_s = began_s + min(self._wait_s, LATE_WAIT_S)
+        if self.is_away and refusal_in(self.reason):
+            return soonest_s  # only for the next probe: credentials may just have been renewed
         since_s = began_s if self.away_since_s is None else min(began_s, self.away_since_s)
-        return max(since_s + self._wait_s, began_s + min(self._wait_s, LATE_WAIT_S))
+        return max(since_s + self._wait_s, soonest_s)
 
     async def close(self) -> None:
         """Stop probing."""

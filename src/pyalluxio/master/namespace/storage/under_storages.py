@@ -8,16 +8,19 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import (
+    REFUSALS,
     AlluxioError,
     AlreadyExists,
     FailedPrecondition,
     FileAlreadyExists,
     InvalidArgument,
     NotLeader,
+    ReadOnly,
     UfsError,
     UfsFileDoesNotExist,
     UfsRefused,
     Unknown,
+    refusal_in,
 )
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
@@ -123,6 +126,10 @@ class UnderStorages:
         what = f"The status of {ufs_path} cannot be read"
         return await self.health(mount_id).ask(lambda: self.of_mount(mount_id).status(ufs_path), what)
 
+    def outages(self) -> dict[int, str]:
+        """Return why storages are unavailable, by mount."""
+        return {mount_id: health.reason for mount_id, health in self._health.items() if health.is_away}
+
     def type_of(self, mount_id: int) -> str:
         """Return `local`, `s3`, … for a mount that is in use, "" for others: no storage is opened for this."""
         ufs = self._open.get(mount_id)
@@ -183,10 +190,10 @@ class UnderStorages:
                 if isinstance(step, steps.ListAll) and not is_retried:
                     raise FailedPrecondition(str(error)) from error  # clients would retry for minutes
                 raise
-            except (UfsError, Unknown):
+            except (UfsError, Unknown, *REFUSALS):
                 self.health(step.mount_id).note_failure()
                 raise
-            if result.may_pass:
+            if result.may_pass or refusal_in(result.error or ""):
                 self.health(step.mount_id).note_failure()
             if is_retried and result.may_pass:
                 raise UfsError(str(result.error))
@@ -340,7 +347,7 @@ class UnderStorages:
         ):
             raise
         except AlluxioError as error:
-            raise Unknown(
+            raise steps.failure(
                 f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
             ) from error
 
@@ -391,7 +398,7 @@ async def _make_directory(ufs: Ufs, step: steps.MakeDirectory) -> StepResult:
     except NotLeader:
         raise
     except AlluxioError as error:
-        raise Unknown(f"Cannot create directory {step.ufs_path} in the under storage: {error}") from error
+        raise steps.failure(f"Cannot create directory {step.ufs_path} in the under storage: {error}") from error
     status = await ufs.status(step.ufs_path)
     if made or status is None:
         group = await _given_group(ufs, step.ufs_path, status, step.group)
@@ -654,7 +661,7 @@ def _failed(error: AlluxioError, *, is_of_mode: bool = False) -> StepResult:
         error=str(error),
         may_pass=isinstance(error, UfsError),
         is_of_mode=is_of_mode,
-        is_refused=isinstance(error, UfsRefused),
+        is_refused=isinstance(error, (UfsRefused, ReadOnly)),
     )
 
 

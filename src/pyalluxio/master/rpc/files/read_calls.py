@@ -36,7 +36,7 @@ from pyalluxio.master.rpc.files import info_bytes, key_pages
 from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.security.grant_service import GrantService
-from pyalluxio.master.state.acl import READ
+from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
@@ -220,6 +220,8 @@ class ReadCalls:
     def _checked_access(self, path: str, bits: int, call: Call) -> Any:
         with self._master.view(call.user) as context:
             checks.existing(context, path, bits=bits)
+            if bits & WRITE:  # like access(2); a mounted folder would otherwise refuse a change only at its close
+                checks.check_writable_mount(context, path)
         return messages.CheckAccessPResponse()
 
     async def check_consistency(self, request: Any, call: Call) -> Any:
