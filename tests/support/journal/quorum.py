@@ -19,6 +19,7 @@ from pyalluxio.journal.disk.format import format_journal
 from pyalluxio.journal.node import CommittedEntry, EntryKind, JournalNode, JournalOptions, LogPosition, Role, RoleChange
 from pyalluxio.journal.transport.interface import Receiver
 from pyalluxio.raft.messages import NO_INDEX, NO_TERM, Configuration, Message, Peer, PeerId
+from tests.support.clocks import RunningClock
 from tests.support.waiting import until
 
 # So patient that a busy machine holds no elections of its own. That a leader left is noticed at once all the same.
@@ -141,6 +142,7 @@ class Member:
             transport=self.transport,
             options=options or self.quorum.options,
             may_join=may_join,
+            clock=self.quorum.clock,
             rng=FirstIsQuick(self.number),
         )
         self.roles.clear()
@@ -241,6 +243,7 @@ class Quorum:
         self.folder = folder
         self.options = options
         self.network = LocalNetwork()
+        self.clock = RunningClock()  # to a leader, a pause of the machine would look like a lost majority
         self.members: dict[int, Member] = {}
         addresses = [address_of(number) for number in range(1, size + 1)]
         for number in range(1, size + 1):
@@ -258,6 +261,7 @@ class Quorum:
     async def __aexit__(self, *error: object) -> None:
         for member in self.members.values():
             await member.stop()
+        self.clock.stop()
 
     def start(self) -> Quorum:
         for member in self.members.values():

@@ -14,10 +14,17 @@ from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, 
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
+from tests.support.clocks import count_only_waiting
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, methods
 from tests.support.scale import rounds
 from tests.support.waiting import until
+
+
+@pytest.fixture(autouse=True)
+async def _own_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Listings are cut into portions by the loop's time, so a pause of the machine would change their count."""
+    count_only_waiting(monkeypatch)
 
 
 @pytest.fixture
