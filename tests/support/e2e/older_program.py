@@ -12,9 +12,14 @@ import pytest
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def source_of(commit: str, folder: Path) -> Path:
-    """Unpack the packages of a commit, and return the folder to import them from; skip the test without the commit."""
-    found = subprocess.run(["git", "-C", str(ROOT), "archive", commit, "src"], capture_output=True, check=False)
+def source_of(commit: str, folder: Path, *further: str) -> Path:
+    """Unpack the packages of a commit, and return the folder to import them from; skip the test without the commit.
+
+    further  other folders of the project to unpack
+    """
+    found = subprocess.run(
+        ["git", "-C", str(ROOT), "archive", commit, "src", *further], capture_output=True, check=False
+    )
     if found.returncode != 0:
         pytest.skip(f"commit {commit} is not in this clone, which `git fetch --unshallow` changes: {found.stderr!r}")
     with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
