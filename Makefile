@@ -16,11 +16,8 @@ check: lint ## the same, and the fast tests
 test: ## the README's command
 	bin/test
 
-full: ## all that the gate leaves out or does in small: many kills, every documented command, an hour of churn (needs Java)
-	PYALLUXIO_FULL=1 .ci/run --timeout 3600
-	ALL_MUTANTS=1 bin/test --timeout 0 tests/sim/test_mutants.py tests/sim/cluster/test_mutants.py
-	PYALLUXIO_CHURN_S=3600 PYALLUXIO_CHURN_WITHOUT= bin/test --timeout 0 -rP tests/e2e/storage/test_churn.py
-	PYALLUXIO_CHURN_S=600 PYALLUXIO_CHURN_MASTERS=3 bin/test --timeout 0 -rP tests/e2e/storage/test_churn.py
+full: ## every test at its largest size, in parts; PARTS="mount s3" runs some, RESUME=1 those that have not passed
+	PYALLUXIO_FULL=1 .ci/run $(if $(RESUME),--resume) $(PARTS)
 
 e2e: ## real processes on loopback; against official programs when Java is there
 	bin/test tests/e2e

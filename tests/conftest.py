@@ -1,7 +1,7 @@
 """What all tests share: how they are spread over processes, and which are left out here.
 
 Those that need official programs are skipped by name where these are missing, never in CI. Those marked `full` run with
-`make full`, and where their file is named; those marked `gate` also in CI, and where their folder is named.
+`make full`, and where their file is named.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ import subprocess
 import sys
 from collections import defaultdict
 from collections.abc import Generator, Iterator, Mapping
-from pathlib import Path
 
 import hypothesis
 import pytest
@@ -123,9 +122,8 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    markers = _markers_left_out(config)
-    left_out = {item: None for item in items if any(item.get_closest_marker(marker) for marker in markers)}
-    if left_out:
+    left_out = {item: None for item in items if item.get_closest_marker("full")}
+    if left_out and not IS_FULL and not _names_files(config):
         config.hook.pytest_deselected(items=list(left_out))
         items[:] = [item for item in items if item not in left_out]
     places: dict[str, int] = {}
@@ -167,13 +165,6 @@ def _skip(items: list[pytest.Item], reasons: Mapping[str, str]) -> None:
         for marker, reason in reasons.items():
             if item.get_closest_marker(marker) is not None:
                 item.add_marker(pytest.mark.skip(reason=reason))
-
-
-def _markers_left_out(config: pytest.Config) -> set[str]:
-    if IS_FULL or _names_files(config):
-        return set()
-    is_plain = not config.option.keyword and [Path(word).name for word in config.args] == ["tests"]
-    return {"full", "gate"} if is_plain and not os.environ.get("CI") else {"full"}
 
 
 def _names_files(config: pytest.Config) -> bool:

@@ -15,7 +15,7 @@ from tests.peer import helm
 from tests.peer.helm import ROOT_UFS, Manifest, Refused
 from tests.support.chart import EVERYTHING, LEAST, ODD_TEXT, configuration, pod_specs
 
-pytestmark = [pytest.mark.gate, helm.needs("helm")]
+pytestmark = [helm.needs("helm")]
 
 
 @pytest.fixture(scope="module")

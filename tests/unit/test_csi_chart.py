@@ -17,7 +17,7 @@ from tests.peer.helm import Manifest, Refused
 from tests.support.certificates import Authority
 from tests.support.chart import LEAST, SECURE_CSI, WITH_CSI
 
-pytestmark = [pytest.mark.gate, helm.needs("helm")]
+pytestmark = [helm.needs("helm")]
 
 OWNERS = {"controller": "Deployment", "node": "DaemonSet", "mounter": "DaemonSet"}
 

@@ -20,7 +20,7 @@ from tests.peer.helm import Manifest, Refused
 from tests.support.certificates import Authority
 from tests.support.chart import LEAST, configuration, pod_specs
 
-pytestmark = [pytest.mark.gate, helm.needs("helm")]
+pytestmark = [helm.needs("helm")]
 
 SECURE = helm.merged(LEAST, {"secure": {"enabled": True}, "proxy": {"enabled": True}})
 RULE = "alluxio.master.security.impersonation.alluxio-proxy.users"

@@ -23,7 +23,7 @@ from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 from tests.support.worker.damage import flip
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 CONTENT = random.Random(43).randbytes(9 << 20)  # its checksums are a file
 
@@ -111,7 +111,6 @@ def in_base64(data: bytes) -> str:
     return base64.b64encode(crc32c(data).to_bytes(4, "big")).decode()
 
 
-@pytest.mark.full
 def test_a_verifying_load_compares_large_objects(cluster: Cluster, fs: FileSystem, s3: S3Server) -> None:
     """Bytes that change before they reach a worker match its checksums. Wrong claims of a storage cost no block."""
     content, bucket = CONTENT[: (4 << 20) + 1234], s3.new_bucket()

@@ -18,7 +18,7 @@ from tests.support.e2e.own_mounts import call, mount, needs_mounts
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MB = 1 << 20
 CACHE, BLOCK = 16 * MB, 4 * MB
@@ -136,7 +136,6 @@ def test_streams_reserve_what_they_need(fs: FileSystem) -> None:
     assert all(fs.read_bytes(path) == DATA[: MB + 1] for path in paths)
 
 
-@pytest.mark.full
 def test_a_file_that_has_overflowed_is_never_given_up(tmp_path: Path) -> None:
     """Readers only look for overflowed blocks while their file waits to be persisted."""
     master = {"alluxio.master.persistence.max.total.wait.time": "1s"}

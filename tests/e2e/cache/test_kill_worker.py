@@ -29,7 +29,7 @@ from tests.support.e2e.workload import INTERRUPTED
 from tests.support.scale import rounds
 from tests.support.waiting import until, until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 ROUNDS = rounds("PYALLUXIO_WORKER_KILLS", 4, full=20)  # one for each point
 WRITERS = 8

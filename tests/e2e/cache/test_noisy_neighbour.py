@@ -16,7 +16,7 @@ from pyalluxio.wire.auth.tls import Tls, client_context
 from tests.support.e2e import cluster, neighbours
 from tests.support.e2e.neighbours import Neighbours, calls, pipe
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 CACHE_MB = 16
 LINKS, CALLS_PER_LINK = 4, 300

@@ -13,7 +13,7 @@ from pyalluxio.errors import ResourceExhausted
 from tests.support.e2e.cluster import Cluster, running
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 SIZE = 100_000
 ROOM = 10  # files
@@ -52,7 +52,6 @@ def test_the_only_copy_of_a_file_is_not_evicted(cluster: Cluster) -> None:
         check(fs, kept | stored)
 
 
-@pytest.mark.full
 def test_a_full_worker_says_what_to_do(cluster: Cluster) -> None:
     """Better a job that stops with a reason than one that reads files of which nothing is left."""
     with cluster.file_system() as fs:
@@ -73,7 +72,6 @@ def test_a_full_worker_says_what_to_do(cluster: Cluster) -> None:
         check(fs, kept)
 
 
-@pytest.mark.full
 def test_unmounting_reports_what_goes_with_it(cluster: Cluster, tmp_path: Path) -> None:
     """The under storage keeps its files, but the user may unmount the only copy of others without knowing."""
     (tmp_path / "lake").mkdir()
@@ -86,7 +84,6 @@ def test_unmounting_reports_what_goes_with_it(cluster: Cluster, tmp_path: Path) 
     assert "A file that was only in the cache was deleted with it: /lake/cached." in unmounted.stderr
 
 
-@pytest.mark.full
 def test_the_copy_of_a_reader_stays_when_the_first_worker_goes(tmp_path: Path) -> None:
     """`remove-worker` had said that everything is elsewhere; then the other worker needed the room."""
     size = {"alluxio.worker.ramdisk.size": str(ROOM * SIZE)}

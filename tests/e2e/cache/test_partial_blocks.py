@@ -32,7 +32,7 @@ from tests.support.scale import IS_FULL
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MB = 1 << 20
 COLUMNS, ROWS = ["c3", "c14"], 200_000

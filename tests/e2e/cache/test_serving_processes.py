@@ -45,7 +45,7 @@ from tests.support.ports import free_port
 from tests.support.scale import sample
 from tests.support.waiting import until, until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MB = 1 << 20
 CONTENT = random.Random(1).randbytes(MB) * 48

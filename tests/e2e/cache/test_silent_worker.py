@@ -25,7 +25,7 @@ from tests.support.e2e.cluster import Cluster
 from tests.support.scale import sample
 from tests.support.waiting import until, until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 LARGE = random.Random(4).randbytes(20 << 20)  # more than the buffers of a connection take
 SMALL = LARGE[:1000]
@@ -166,7 +166,6 @@ def hedges_won(served: Cluster) -> int:
         return int(json.load(answer)["counters"]["Cluster.HedgedReadsWon"]["count"])
 
 
-@pytest.mark.full
 async def test_steps_that_only_it_can_do_wait_for_it(
     served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -203,7 +202,6 @@ async def test_a_file_that_it_may_be_publishing_is_not_written_again(
     assert (len(calls), (served.ufs / "p").read_bytes()) == (1, SMALL)
 
 
-@pytest.mark.full
 async def test_it_is_the_last_resort_when_the_other_worker_fails(
     served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:

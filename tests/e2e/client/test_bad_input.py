@@ -24,7 +24,7 @@ from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster, ServerProcess, master_process
 from tests.support.scale import sample
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 60.0
 MESSAGE_BYTES_MAX = 1 << 20
@@ -298,7 +298,6 @@ def test_missing_under_storage(served: Cluster, fs: FileSystem) -> None:
         assert not fs.exists(path) or not fs.get_status(path).is_completed
 
 
-@pytest.mark.full
 def test_full_tier(served: Cluster, fs: FileSystem) -> None:
     """Blocks being written cannot be evicted: one writer too many gets an error, and the others continue."""
     writers = []
@@ -394,7 +393,6 @@ def test_wrong_property(unstarted: ServerProcess, key: str, value: str) -> None:
     ends_with(unstarted, key, value)
 
 
-@pytest.mark.full
 def test_vanished_default_under_storage(unstarted: ServerProcess) -> None:
     """An empty folder in its place hides that the disk with all files is not mounted."""
     del unstarted.properties["alluxio.master.mount.table.root.ufs"]

@@ -38,7 +38,6 @@ from tests.wire.conftest import FILE_SERVICE, WORKER_SERVICE
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.gate,
     pytest.mark.skipif(shutil.which("prlimit") is None, reason="needs prlimit of util-linux"),
 ]
 
@@ -142,7 +141,6 @@ def test_silent_connections_on_every_port_lock_nobody_out(served: Cluster) -> No
                 assert page.status == 200
 
 
-@pytest.mark.full
 async def test_stalled_handshakes_take_a_bounded_memory(served: Cluster) -> None:
     """Each of them takes 150 kB for a few bytes, before any certificate is checked."""
     if tls_of(served) is None:
@@ -161,7 +159,6 @@ async def test_stalled_handshakes_take_a_bounded_memory(served: Cluster) -> None
     assert grown_bytes < POOL_BYTES
 
 
-@pytest.mark.full
 async def test_the_journal_outlives_silent_connections_on_the_engine_grpcio(tmp_path: Path) -> None:
     """The library accepts connections itself, and could leave the journal no descriptor for its next segment."""
     with limited(tmp_path, {}, **{"alluxio.master.rpc.engine": "GRPCIO"}) as running, ExitStack() as stack:
@@ -253,7 +250,6 @@ async def test_many_large_messages_take_a_bounded_memory(served: Cluster, is_fin
         fs.write_bytes(f"/after-{is_finished}", bytes(8 * MB), write_type="MUST_CACHE")
 
 
-@pytest.mark.full
 def test_more_paused_readers_than_chunks_in_the_pool_keep_their_streams(served: Cluster) -> None:
     """A merge reads many files in turns. Ending its streams to make room would cost it seconds for each turn."""
     count = POOL_BYTES // MB + 4

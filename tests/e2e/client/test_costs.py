@@ -28,7 +28,7 @@ from tests.support.e2e.uploads import upload
 from tests.support.storage.generated_bucket import Folder, content, generated_bucket
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 CALLS = 50
 

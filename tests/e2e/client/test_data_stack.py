@@ -14,7 +14,7 @@ from tests.support.e2e import cluster, either
 from tests.support.hosts import pages
 from tests.support.scale import sample
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 MANUAL = EXAMPLES.parent / "docs/operate"

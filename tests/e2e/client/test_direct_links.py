@@ -64,7 +64,6 @@ async def connection_of(channel: Channel) -> Connection:
     return link._connection
 
 
-@pytest.mark.gate
 async def test_a_link_ends_with_a_token_that_a_serving_process_has_verified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

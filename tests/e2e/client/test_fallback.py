@@ -25,7 +25,7 @@ from tests.support.e2e.cluster import Cluster
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 BLOCK = 1 << 20

@@ -16,7 +16,7 @@ from tests.support.e2e.cluster import Cluster
 from tests.support.scale import sample
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 Interrupt = Callable[[str, Callable[[], object]], None]
 

@@ -21,7 +21,7 @@ from tests.support.ports import free_port
 from tests.support.scale import sample
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 PROGRAM = Path(__file__).parents[2] / "support/e2e/light_program.py"
 FALLBACK = {"alluxio.user.ufs.fallback.enabled": "true", "alluxio.user.ufs.fallback.mounts": "/data=s3://light"}

@@ -21,7 +21,7 @@ from pyalluxio import __version__
 from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 ROOT = Path(__file__).resolve().parents[3]
 NOBODY = 65534

@@ -17,7 +17,7 @@ import pytest
 from tests.support.fake_ssh import FakeSsh
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 PROGRAM = Path(__file__).resolve().parents[3] / "bin/alluxio"
 HOSTS = ("127.0.0.2", "127.0.0.3", "127.0.0.4")

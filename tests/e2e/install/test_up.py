@@ -226,7 +226,6 @@ def test_interruptions_and_crashes(user: User, service: OddService, bucket: str)
     assert "The cache does not run" in user.alluxio("down")
 
 
-@pytest.mark.full
 def test_down_waits_for_files(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
     """A user who is told how to remove the cache does so, and with it the only copy of a file."""
     may_write = [False]

@@ -25,7 +25,7 @@ from tests.support.e2e.cluster import Cluster
 from tests.support.scale import sample
 from tests.support.storage.s3_server import S3Server
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 BLOCK = 64 << 10
 COPY = Order("job-1")

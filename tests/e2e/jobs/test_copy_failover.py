@@ -17,7 +17,7 @@ from tests.support.e2e.loads import stop
 from tests.support.scale import IS_FULL
 from tests.support.waiting import until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 FILES = 400 if IS_FULL else 150
 SEED = 7

@@ -19,7 +19,7 @@ from tests.support.e2e.cluster import Cluster, environment
 from tests.support.e2e.loads import stored
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,6 @@ from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.gate,
     # In CI a missing browser is a failure of the set-up.
     pytest.mark.skipif(bool(browser.missing()) and not os.environ.get("CI"), reason=browser.missing() or "-"),
 ]

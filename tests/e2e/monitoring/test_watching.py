@@ -22,7 +22,7 @@ from tests.support.e2e.cluster import HOST, Cluster, ServerProcess
 from tests.support.e2e.quorum import Quorum
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 60
 

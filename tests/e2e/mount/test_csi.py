@@ -24,7 +24,7 @@ from tests.support.e2e.mounted import finish, needs, needs_fuse
 from tests.support.e2e.secure import SecureCluster
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse, needs("setpriv")]
+pytestmark = [pytest.mark.e2e, needs_fuse, needs("setpriv")]
 
 MODEL = random.Random(1).randbytes(3 << 20)
 OF_ML = {CLAIM_NAMESPACE: "ml"}

@@ -22,7 +22,7 @@ from tests.support.e2e.mounted import PROGRAM, ROOT, Host, finish, needs, needs_
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 OTHER_USER = "setpriv --reuid 54321 --regid 54321 --clear-groups"
 

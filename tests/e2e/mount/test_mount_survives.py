@@ -129,9 +129,7 @@ def errno_of(call: Callable[..., object], *arguments: object) -> int | None:
     return None
 
 
-@pytest.mark.parametrize(
-    "kills", [pytest.param(3, marks=pytest.mark.gate), pytest.param(10, marks=pytest.mark.full)], ids=["few", "ten"]
-)
+@pytest.mark.parametrize("kills", [3, pytest.param(10, marks=pytest.mark.full)], ids=["few", "ten"])
 def test_readers_get_no_error_and_the_right_bytes(host: Host, kills: int) -> None:
     """A training job would end with "Transport endpoint is not connected", or with SIGBUS."""
     mount = host.mount()
@@ -147,7 +145,6 @@ def test_readers_get_no_error_and_the_right_bytes(host: Host, kills: int) -> Non
     assert host.log_text().count("ended with signal 9") == kills
 
 
-@pytest.mark.gate
 def test_open_files_keep_their_version_and_writers_lose_nothing_silently(host: Host, fs: FileSystem) -> None:
     """Two crashes, since the second process has to pass on what it has taken over."""
     names = [f"{number:03}{'x' * 200}" for number in range(200)]  # more than one call of getdents returns
@@ -188,7 +185,6 @@ def test_open_files_keep_their_version_and_writers_lose_nothing_silently(host: H
     assert "The changes of /open/rewritten are discarded" in host.log_text()
 
 
-@pytest.mark.gate
 def test_in_a_sidecar_closed_files_are_stored_and_replaced_ones_stay_readable(host: Host, fs: FileSystem) -> None:
     """There a close succeeds before the commit, so no call could report the loss. A duplicate delays the commit."""
     large = os.urandom(10 << 20)
@@ -249,7 +245,6 @@ assert libc.munmap(ctypes.c_void_p(address), ctypes.c_size_t(3)) == 0
 """
 
 
-@pytest.mark.full
 def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: FileSystem, cluster: Cluster) -> None:
     """The program has closed and unmapped its file, so no call could report their loss."""
     fs.write_bytes("/mapped", b"old")
@@ -270,7 +265,6 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
     wait_until(lambda: fs.read_bytes("/mapped") == b"new", 60, "the stored change")
 
 
-@pytest.mark.gate
 @pytest.mark.parametrize("release", [pytest.param("", id="this version", marks=pytest.mark.full), "100f9ef8"])
 def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem, release: str) -> None:
     """In the foreground, where the service manager watches the first process.
@@ -416,7 +410,6 @@ async def processes(cluster: Cluster, path: str) -> AsyncIterator[tuple[AsyncFil
         os.close(descriptor)
 
 
-@pytest.mark.gate
 @pytest.mark.parametrize("until", [TAKEN, APPLIED, SAVED])
 @pytest.mark.parametrize(
     ("op", "body", "names"),
@@ -453,7 +446,6 @@ def test_a_change_is_applied_once(cluster: Cluster, op: Op, body: bytes, names: 
     asyncio.run(check())
 
 
-@pytest.mark.gate
 def test_a_repeated_creation_does_not_take_the_lock_of_another_client(cluster: Cluster) -> None:
     async def check() -> None:
         async with processes(cluster, "/locks") as (fs, next_process):
@@ -464,7 +456,6 @@ def test_a_repeated_creation_does_not_take_the_lock_of_another_client(cluster: C
     asyncio.run(check())
 
 
-@pytest.mark.gate
 def test_the_saved_state_does_not_grow_with_the_number_of_requests(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -32,7 +32,7 @@ from tests.support.e2e.mounted import ROOT, Host, in_pid_namespace, needs, needs
 from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 MB = 1 << 20
 LARGE = random.Random(0).randbytes(FILE_BYTES_MAX + 2 * MB + 17)

@@ -31,7 +31,7 @@ from tests.support.e2e.mounted import Host, Mounted, finish, needs_fuse
 from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 MB = 1 << 20

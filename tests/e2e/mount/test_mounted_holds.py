@@ -25,7 +25,7 @@ from tests.support.e2e import mounted, secure
 from tests.support.e2e.mounted import Host, needs_fuse
 from tests.support.waiting import pace, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 MB = 1 << 20
 MODEL = random.Random(0).randbytes(3 * MB + 17)

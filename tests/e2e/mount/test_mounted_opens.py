@@ -22,7 +22,7 @@ from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.mounted import Host, Mounted, needs_fuse
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 LOCKED = 0x2000  # MAP_LOCKED, which Python lacks
 REMOTE = "alluxio.user.short.circuit.enabled=false"
@@ -214,7 +214,6 @@ def test_a_block_that_has_moved_is_found_by_the_master(tmp_path: Path) -> None:
             assert file.read_bytes() == b"moved"
 
 
-@pytest.mark.full
 def test_a_revoked_token_opens_no_cached_file_for_long(tmp_path: Path) -> None:
     """No server sees the reads of pages that the kernel has, so the timeout is the only limit."""
     with secure.running(tmp_path / "cluster") as site, site.file_system("root") as root:

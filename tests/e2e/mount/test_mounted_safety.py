@@ -31,7 +31,7 @@ from tests.support.e2e.mounted import PROGRAM, Host, in_pid_namespace, needs, ne
 from tests.support.scale import IS_FULL, sample
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 MB = 1 << 20
 LARGE = bytes(range(256)) * ((FILE_BYTES_MAX + 2 * MB) // 256)
@@ -203,7 +203,6 @@ def test_an_append_follows_another_one_and_no_other_change(
     assert fs.read_bytes(path) == b"a longer, unrelated file"
 
 
-@pytest.mark.full
 def test_concurrent_changes_in_place_are_stored_or_refused(plain: Path, host: Host, fs: FileSystem, name: str) -> None:
     """They cannot be merged, but a close that succeeds must not be undone by the other mount."""
     fs.write_bytes(f"/{name}", bytes(2 * LINES))
@@ -285,7 +284,6 @@ def test_the_child_of_a_writer_whose_opening_thread_has_ended_publishes_nothing(
     assert fs.read_bytes(f"/{name}") == b"half"
 
 
-@pytest.mark.full
 def test_a_sidecar_that_is_stopped_discards_the_file_that_a_child_has_closed(
     host: Host, fs: FileSystem, name: str
 ) -> None:

@@ -16,7 +16,7 @@ from tests.support.e2e import mounted, secure
 from tests.support.e2e.mounted import Host, finish, needs, needs_fuse
 from tests.support.e2e.secure import SecureCluster
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse, needs("setpriv")]
+pytestmark = [pytest.mark.e2e, needs_fuse, needs("setpriv")]
 
 ANN, BOB, EVE = "54321", "54322", "54323"
 RULE = "alluxio.master.security.impersonation.mounter.users"
@@ -51,7 +51,6 @@ def test_allow_other_alone_is_refused(shared: Shared) -> None:
     assert "would act as mounter" in output and "-o impersonate" in output
 
 
-@pytest.mark.full
 def test_all_squash_shares_the_rights_of_the_mount(shared: Shared) -> None:
     with shared.site.file_system("mounter") as fs:
         fs.write_bytes("/all/of-mounter", b"lent", mode=0o600)

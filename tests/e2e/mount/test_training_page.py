@@ -21,7 +21,7 @@ from tests.support.e2e.mounted import ROOT, Host, needs_fuse
 from tests.support.hosts import pages
 from tests.support.storage.s3_server import S3Server
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, needs_fuse]
+pytestmark = [pytest.mark.e2e, needs_fuse]
 
 TORCH = Path(os.environ.get("PYALLUXIO_TORCH") or ROOT / ".peer/torch") / "bin/python"
 BLOCKS = pages.blocks((ROOT / "docs/operate/training.md").read_text())

@@ -16,7 +16,7 @@ from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster
 from tests.support.scale import rounds
 
-pytestmark = [pytest.mark.e2e, pytest.mark.java, pytest.mark.full]
+pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
 FILES = rounds("PYALLUXIO_BACKUP_FILES", 300)
 FILES_IN_DIRECTORY = 50

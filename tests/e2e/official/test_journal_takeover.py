@@ -25,7 +25,6 @@ from tests.support.waiting import until, wait_until
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.gate,
     pytest.mark.java,
 ]
 

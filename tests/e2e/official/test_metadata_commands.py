@@ -22,7 +22,7 @@ from tests.peer.shells import OfficialShells
 from tests.support.e2e.cluster import HOST, Cluster, running
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 OFFICIAL = pytest.param("official", marks=[pytest.mark.java, pytest.mark.full])
 Shell = Callable[..., tuple[bool, str]]

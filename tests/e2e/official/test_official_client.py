@@ -20,7 +20,7 @@ from tests.support.e2e.worker_processes import FIRST_SERVING, steer, until_servi
 from tests.support.scale import sample
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, pytest.mark.java]
+pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
 ENGINES = ["ASYNCIO", "GRPCIO"]
 

@@ -12,7 +12,7 @@ from tests.peer.shells import OfficialShells
 from tests.support.e2e.cluster import Cluster, running
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full, pytest.mark.java]
+pytestmark = [pytest.mark.e2e, pytest.mark.java]
 
 BLOCK = 1 << 20
 ROOM = 4  # blocks

@@ -18,7 +18,6 @@ from tests.support.waiting import wait_until
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.gate,
     pytest.mark.java,
 ]
 

@@ -37,7 +37,7 @@ from tests.support.e2e.quorum import Quorum
 from tests.support.scale import rounds
 from tests.support.waiting import pace, until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 KB = 1 << 10
 # How many changes the others make while a member is down. With 200000 the usual limits are used.

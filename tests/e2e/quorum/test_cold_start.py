@@ -17,7 +17,7 @@ from tests.support.e2e.cluster import ServerProcess
 from tests.support.e2e.quorum import Quorum
 from tests.support.scale import rounds
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, pytest.mark.alone]
+pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 
 ORDERS = rounds("PYALLUXIO_COLD_STARTS", 1, full=2)
 # Ten times what is aimed at, since machines that run tests are busy, but for the soak on an idle one.

@@ -17,7 +17,7 @@ from tests.support.e2e.members import same_state, until_caught_up
 from tests.support.e2e.quorum import Quorum
 from tests.support.waiting import pace, until, until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 FILES = 200
 WRITERS = 3

@@ -20,7 +20,7 @@ from tests.support.e2e import failover
 from tests.support.e2e.failover import Trial, quantile
 from tests.support.scale import rounds
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate, pytest.mark.alone, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.e2e, pytest.mark.alone, pytest.mark.asyncio(loop_scope="module")]
 
 KILLS = rounds("PYALLUXIO_LEADER_KILLS", 2, full=10)
 STOPS = rounds("PYALLUXIO_LEADER_STOPS", 1, full=3)

@@ -21,7 +21,7 @@ from tests.support.e2e.members import same_state
 from tests.support.scale import IS_FULL
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full, own_mounts.needs_mounts]
+pytestmark = [pytest.mark.e2e, own_mounts.needs_mounts]
 
 MB = 1 << 20
 SHOWN_WITHIN_S = 60

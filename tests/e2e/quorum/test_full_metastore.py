@@ -22,7 +22,7 @@ from tests.support.e2e.members import same_state
 from tests.support.e2e.quorum import answers
 from tests.support.waiting import until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 # So that the namespace's file is longer than any other the master writes.
 FILES = 800

@@ -10,7 +10,7 @@ import pytest
 from tests.support.e2e.local_cluster import alluxio
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 
 def test_no_acknowledged_change_is_lost(tmp_path: Path) -> None:

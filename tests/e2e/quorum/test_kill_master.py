@@ -28,7 +28,7 @@ from tests.support.master.state_digest import differences, digest
 from tests.support.scale import rounds
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 ROUNDS = rounds("PYALLUXIO_MASTER_KILLS", 3, full=50)
 WRITERS = 8

@@ -20,7 +20,7 @@ from tests.support.e2e.changing_members import Members, journal
 from tests.support.e2e.cluster import HOST, ServerProcess, alluxio
 from tests.support.waiting import pace, until, until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 
 @contextlib.asynccontextmanager
@@ -150,7 +150,6 @@ async def _life(members: Members) -> None:
     assert set(before) <= set(trees[0]) | {each for each in before if each[0] == "/"}
 
 
-@pytest.mark.full
 def test_a_master_that_no_one_lets_in(tmp_path: Path) -> None:
     """Only its own list is right, and its user is not a superuser: it would stay a standby, and look healthy."""
     members = Members(tmp_path / "cluster", 3)

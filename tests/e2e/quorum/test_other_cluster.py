@@ -15,7 +15,7 @@ from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster, master_process
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 REFUSED = "The blocks of this worker belong to cluster"
 

@@ -16,7 +16,7 @@ from tests.support.e2e.cluster import alluxio
 from tests.support.e2e.members import same_state
 from tests.support.master.namespace import Namespace
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 FILES = 3_000
 

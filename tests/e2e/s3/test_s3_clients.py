@@ -23,7 +23,7 @@ from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.proxy import KEYS, MB, Proxy, content, keys_of
 from tests.support.e2e.uploads import data_of
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 FETCHED = Path(__file__).resolve().parents[3] / ".peer/s3"
 KEY, SECRET = KEYS["root"]

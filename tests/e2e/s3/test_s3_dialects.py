@@ -21,7 +21,7 @@ from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.proxy import KEYS, Proxy, content, keys_of, refused
 from tests.support.mutation import mutants
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 DOMAINS = "alluxio.proxy.s3.virtual.host.domains"
 SESSION = boto3.Session(*KEYS["root"], region_name="us-east-1")

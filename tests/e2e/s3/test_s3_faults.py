@@ -25,7 +25,7 @@ from tests.support.e2e.uploads import data_of, upload
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 SMALL_PARTS = {"alluxio.proxy.s3.complete.multipart.upload.min.part.size": "1"}
 
@@ -125,7 +125,6 @@ def test_lost_data_is_an_error_and_never_a_short_object(tmp_path: Path) -> None:
         assert content(s3, "b", "k") == b"firstother"
 
 
-@pytest.mark.full
 def test_the_old_object_stays_until_the_new_one_is_stored(tmp_path: Path) -> None:
     """If the worker died in between, neither version could be read."""
     with (

@@ -17,7 +17,7 @@ from tests.support.e2e.uploads import data_of, upload
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 PARTS = {number: data_of(9 * MB if number < 3 else MB, number) for number in (2, 1, 3)}
 WHOLE = b"".join(PARTS[number] for number in sorted(PARTS))

@@ -17,7 +17,7 @@ from tests.support.e2e import cluster, proxy
 from tests.support.scale import IS_FULL, rounds
 from tests.support.storage.s3_server import KEY_ID
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
 FOLDERS = ["", "a/", "a/b/", "a/b/c/", "a-b/", "log/", "é f/"]

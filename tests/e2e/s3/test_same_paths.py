@@ -29,7 +29,7 @@ from tests.support.storage.odd_service import OddService, odd_service
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MANUAL = Path(__file__).parents[3] / "docs/operate/s3.md"
 DESCRIBED = {"ContentType": "text/csv", "CacheControl": "no-cache", "Metadata": {"made-by": "ann"}}

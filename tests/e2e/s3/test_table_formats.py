@@ -22,7 +22,7 @@ from tests.support.storage.odd_service import odd_service
 from tests.support.storage.s3_server import KEY_ID, SECRET
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 ROOT = Path(__file__).resolve().parents[3]
 TABLES = ROOT / ".peer/tables"

@@ -47,7 +47,7 @@ from tests.support.e2e.visit import check_layout
 from tests.support.waiting import wait_until
 from tests.support.web.cluster_facts import visit
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 60
 NAME = PRIVATE.rpartition("/")[2]
@@ -210,7 +210,6 @@ def test_a_mount_in_a_private_folder_is_not_listed(doors: Doors, tmp_path: Path)
         assert b"merger" in root.get(page).body and b"merger" not in bob.get(page).body
 
 
-@pytest.mark.full
 def test_only_a_superuser_scrapes_the_metrics_of_users_and_storages(doors: Doors) -> None:
     """Such a scraper's token need not be able to read any file."""
     scraper = doors.client("master", doors.token("root", read_only=True, paths="/none").secret)
@@ -259,7 +258,6 @@ def test_a_session_ends_with_its_credential(doors: Doors, role: str) -> None:
     assert by_token.send_form("/login", "/login", password=token.secret).status == 403
 
 
-@pytest.mark.full
 def test_guessed_passwords_do_not_lock_out_the_holders_of_tokens(doors: Doors) -> None:
     """Anyone who reaches the port could otherwise keep all teams from the pages."""
     client = doors.client("worker")
@@ -270,7 +268,6 @@ def test_guessed_passwords_do_not_lock_out_the_holders_of_tokens(doors: Doors) -
     assert client.log_in(password=doors.token("bob").secret).get("/").status == 200
 
 
-@pytest.mark.full
 @pytest.mark.skipif(bool(browser.missing()) and not os.environ.get("CI"), reason=browser.missing() or "-")
 def test_a_browser_logs_in_with_a_token(doors: Doors, window: Window) -> None:
     window.command("Security.setIgnoreCertificateErrors", ignore=True)
@@ -388,7 +385,6 @@ def test_the_proxy_keeps_a_private_file_from_other_users(doors: Doors) -> None:
     assert "version" in json.loads(doors.client("proxy", doors.token("root").secret).get(INFO).body)
 
 
-@pytest.mark.full
 def test_one_user_cannot_take_all_streams(doors: Doors) -> None:
     doors.root.write_bytes("/all/opened", b"data")
     greedy, other = (doors.client("proxy", doors.token(user).secret) for user in ("greedy", "bob"))
@@ -440,7 +436,6 @@ def test_the_proxy_refuses_credentials_that_others_could_use(doors: Doors) -> No
     assert b"contains a token" in presigned(doors.s3(token=doors.token("ann").secret)).body
 
 
-@pytest.mark.full
 def test_a_removed_key_ends_its_download_even_if_the_file_is_faulty(doors: Doors) -> None:
     """Outside secure mode a typing error keeps all earlier keys in force."""
     doors.root.write_bytes("/all/long", bytes(48 * MB), write_type="MUST_CACHE")
@@ -458,7 +453,6 @@ def test_a_removed_key_ends_its_download_even_if_the_file_is_faulty(doors: Doors
         doors.proxy.keys_file.write_text(before)
 
 
-@pytest.mark.full
 def test_a_proxy_that_is_not_in_secure_mode_serves_nothing(doors: Doors, tmp_path: Path) -> None:
     """With a node's certificate it could state any name that a local program gives it as an access key."""
     properties = {**doors.site.node, SECURE: "false", "alluxio.proxy.web.hostname": HOST}

@@ -37,7 +37,7 @@ from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.e2e.rpc_cases import CONTENT, FILE, FOLDER, MOUNT, UNFINISHED, Case, Private
 from tests.support.waiting import until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 TIMEOUT_S = 30.0
 FILES, AUTH = "alluxio.grpc.file.FileSystemMasterClientService", "pyalluxio.auth.AuthService"

@@ -15,7 +15,7 @@ from tests.support.e2e.cluster import HOST
 from tests.support.storage.odd_service import odd_service
 from tests.support.storage.s3_server import s3_server
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 SECRET = "Zq7xKw"
 ROOT = "alluxio.master.mount.table.root.option."

@@ -15,7 +15,7 @@ from pyalluxio.fsspec import AlluxioFileSystem
 from tests.peer import official
 from tests.support.e2e.cluster import Cluster, running
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 PRIVATE, PUBLIC = "/open/private", "/open/public"
 USER = "alluxio.security.login.username"
@@ -83,7 +83,6 @@ def test_commands_read_only_what_their_user_may(
 
 
 @pytest.mark.java
-@pytest.mark.full
 def test_the_official_shell_reads_only_what_its_user_may(served: Cluster, tmp_path: Path) -> None:
     other = {**served.client, USER: "nobody"}
     code, text = official.outcome(tmp_path, other, official.SHELL, "cat", PRIVATE)

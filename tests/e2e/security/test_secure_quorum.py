@@ -27,7 +27,7 @@ from tests.support.e2e.cluster import Cluster, alluxio
 from tests.support.e2e.members import first_index, until_caught_up
 from tests.support.waiting import until, until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 SHORT_LOG = {
     "alluxio.master.embedded.journal.snapshot.log.size": "16KB",

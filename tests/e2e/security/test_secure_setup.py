@@ -30,7 +30,7 @@ from tests.support.oidc import PREFIX, OidcIssuer
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 LOGIN = "alluxio.security.login.username"
 IMPERSONATION = "alluxio.security.login.impersonation.username"

@@ -44,7 +44,7 @@ from tests.support.e2e.worker_processes import FIRST_SERVING, MAIN, port_of, ste
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import until_answered, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 ROOT = Path(__file__).parents[3]
 FILES = "alluxio.grpc.file.FileSystemMasterClientService"
@@ -416,7 +416,6 @@ def test_another_unix_user_reads_by_descriptors_only(site: SecureCluster) -> Non
     assert json.loads(done.stdout) == [[True, 3, 7], [True, 3, 0]]
 
 
-@pytest.mark.full
 async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
     """Neither a grant nor the worker's cache may keep a withdrawn right alive for more than a minute."""
     async with client(site, "alice") as alice, client(site, "bob", more=REMOTE) as bob:
@@ -438,7 +437,6 @@ async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
         await until_answered(are_refused, 60)
 
 
-@pytest.mark.full
 def test_buckets_and_a_second_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """First reads have no inode yet, hidden files are stored at another key, and workers copy blocks for users."""
     early: list[bytes | None] = []

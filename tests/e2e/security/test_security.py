@@ -31,7 +31,7 @@ from tests.support.e2e.cluster import HOST, Cluster, ServerProcess, alluxio
 
 ROOT = Path(__file__).parents[3]
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 PORTS = ("rpc.port", "web.port", "embedded.journal.port")
 TIMEOUT_S = 60.0
@@ -138,7 +138,6 @@ async def vote_asked_from(own: str, port: int) -> tuple[grpc.StatusCode, str]:
         return caught.value.code(), caught.value.details() or ""
 
 
-@pytest.mark.full
 async def test_without_tls_a_foreign_host_does_not_speak_to_the_journal(tmp_path: Path) -> None:
     """Otherwise every host in the network could vote or add entries. Hosts of masters are accepted."""
     with quorum.running(tmp_path / "masters") as masters:

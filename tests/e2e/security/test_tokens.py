@@ -29,7 +29,7 @@ from tests.support.e2e.cluster import HOST, PROCESSES, alluxio
 from tests.support.e2e.worker_processes import port_of, steer, until_serving
 from tests.support.waiting import until, wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 QUICK = {INTERVAL: "200ms"}
 STREAMING = {"alluxio.user.short.circuit.enabled": "false"}
@@ -175,7 +175,6 @@ async def test_revocation_reaches_every_process_of_a_worker(site):
         await asyncio.gather(*(channel.close() for channel in channels))
 
 
-@pytest.mark.full
 def test_reading_the_storage_directly_does_not_hide_a_refusal(site, tmp_path, monkeypatch):
     """That fallback is for outages; the job would otherwise run on without the cache, and no one would know why."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))

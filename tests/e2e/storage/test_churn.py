@@ -32,7 +32,7 @@ from tests.support.e2e import cluster, quorum
 from tests.support.e2e.cluster import Cluster, ServerProcess
 from tests.support.waiting import pace
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 SECONDS = float(os.environ.get("PYALLUXIO_CHURN_S") or 15)
 MASTERS = int(os.environ.get("PYALLUXIO_CHURN_MASTERS") or 1)

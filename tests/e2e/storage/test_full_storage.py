@@ -9,7 +9,7 @@ import pytest
 from tests.support.e2e import cluster
 from tests.support.e2e.own_mounts import call, mount, needs_mounts
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 
 def run(folder: Path) -> None:

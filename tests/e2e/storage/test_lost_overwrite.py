@@ -10,7 +10,7 @@ import pytest
 from tests.support.e2e.cluster import Cluster, running
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 QUICK = {
     "alluxio.master.worker.timeout": "3s",

@@ -14,7 +14,7 @@ from tests.support.e2e.cluster import Cluster, running
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
 

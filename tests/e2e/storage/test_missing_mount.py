@@ -11,7 +11,7 @@ from tests.support.e2e import cluster
 from tests.support.e2e.own_mounts import call, mount, needs_mounts
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 
 def mounting(root: Path) -> dict[str, str]:
@@ -88,7 +88,6 @@ def run_with_a_share(folder: Path) -> None:
 
 
 @needs_mounts
-@pytest.mark.full
 def test_a_missing_share_takes_and_loses_nothing(tmp_path: Path) -> None:
     """The rest of the under storage continues to work, and so does the share as soon as it is back."""
     call(run_with_a_share, tmp_path)
@@ -100,7 +99,6 @@ def test_a_missing_mount_takes_and_loses_nothing(tmp_path: Path) -> None:
     call(run, tmp_path)
 
 
-@pytest.mark.full
 def test_a_master_starts_without_its_under_storage(tmp_path: Path) -> None:
     """A file server that is down must not take the cache down with it at the next restart of a master."""
     with cluster.running(tmp_path / "cluster") as running:

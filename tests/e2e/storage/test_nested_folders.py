@@ -11,7 +11,7 @@ from pyalluxio.errors import AlluxioError
 from tests.support.e2e import cluster
 from tests.support.e2e.own_mounts import call, mount, needs_mounts
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 THROUGH = {"user_file_writetype_default": "CACHE_THROUGH"}
 

@@ -22,7 +22,7 @@ from tests.support.storage.odd_service import Answer, OddService, Request, odd_s
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 MARK = StorageUnavailable.MARK
 KEYS = ("listed/cached", "listed/cold", "unlisted/f", "unlisted/below/f")
@@ -176,7 +176,6 @@ def test_endpoint_and_rest(setting: Setting, tmp_path: Path) -> None:
             assert (answer.status, json.loads(answer.body)["statusCode"]) == (503, "UNAVAILABLE")
 
 
-@pytest.mark.full
 @mounted.needs_fuse
 def test_mount(setting: Setting, tmp_path: Path) -> None:
     with mounted.host(tmp_path, setting.cluster.client) as host:
@@ -225,7 +224,6 @@ def test_commands(setting: Setting, words: str) -> None:
 
 
 @pytest.mark.java
-@pytest.mark.full
 def test_official_client(setting: Setting, shells: OfficialShells) -> None:
     """On UNAVAILABLE it would look for another leader for two minutes, and then blame the masters."""
     for words in (("ls", "/away/unlisted"), ("cat", "/away/unlisted/f")):

@@ -16,7 +16,7 @@ from tests.support.scale import sample
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 BLOCK = 64 << 10
 BLOCK_SIZE = {"alluxio.user.block.size.bytes.default": str(BLOCK)}
@@ -169,7 +169,6 @@ def test_a_file_overwritten_under_a_reader(served: tuple[Cluster, Put], files: F
 
 
 @pytest.mark.java
-@pytest.mark.full
 def test_the_official_client_gets_one_version(
     served: tuple[Cluster, Put], files: FileSystem, shells: OfficialShells
 ) -> None:

@@ -21,7 +21,7 @@ from tests.support.e2e import cluster
 from tests.support.e2e.cluster import Cluster
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.full]
+pytestmark = pytest.mark.e2e
 
 MB = 1 << 20
 TIER = "alluxio.worker.tieredstore.level0.dirs.path"

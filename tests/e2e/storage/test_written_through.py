@@ -21,7 +21,7 @@ from tests.support.e2e.proxy import refused
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server, s3_server
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 THROUGH = {"alluxio.user.file.writetype.default": "CACHE_THROUGH"}
 OBJECTS = 6

@@ -40,7 +40,7 @@ from tests.support.e2e.released import (
 )
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture(params=sorted((Path(__file__).parents[1] / "data").glob("*.tar.gz")), ids=lambda file: file.name[:7])
@@ -128,7 +128,6 @@ def test_the_folder_of_up_keeps_its_storage_and_its_partial_blocks(released: Pat
     assert (released / "home/data/written").read_bytes() == b"newer"
 
 
-@pytest.mark.full
 @pytest.mark.hosts
 @only("3ea65ff")
 def test_three_masters(released: Path) -> None:

@@ -23,7 +23,7 @@ from tests.support.ports import free_port
 from tests.support.scale import IS_FULL
 from tests.support.waiting import pace, until, until_answered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.gate]
+pytestmark = pytest.mark.e2e
 
 CALLS = 20 if IS_FULL else 8
 STORED_FILES = 5
@@ -186,7 +186,6 @@ async def too_late(masters: Quorum, old: Path, level: int) -> None:
     await until_caught_up(masters, behind)
 
 
-@pytest.mark.full
 async def test_a_new_master_of_the_first_release_is_refused(tmp_path: Path) -> None:
     """It would become a voter, and end at the next entry that it does not know."""
     old = source_of(FIRST, tmp_path / "released")
