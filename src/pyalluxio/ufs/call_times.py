@@ -30,7 +30,13 @@ OFFICIAL_NAMES = {
     "status": "GetStatus",
 }
 # Methods that only some storages have, and the ones that they count as.
-_SHORTCUTS = {"publish": "rename_file", "delete_object": "delete_file", "mark_directory": "make_directory"}
+_SHORTCUTS = {
+    "publish": "rename_file",
+    "delete_object": "delete_file",
+    "mark_directory": "make_directory",
+    "move_object": "rename_file",
+    "delete_markers": "delete_directory",
+}
 
 
 class UfsCallTimes:

@@ -408,6 +408,10 @@ class Ufs(ABC):
         status = await self.status(path)
         return status is not None and not status.is_directory
 
+    async def may_exist(self, path: str) -> bool:
+        """Return False if a request that is cheaper than `status` shows that there is neither file nor directory."""
+        return True
+
     async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
         """Return the status of an object with its attributes as `xattr`; None if it is missing, or the store has none.
 

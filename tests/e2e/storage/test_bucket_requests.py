@@ -161,9 +161,10 @@ def test_the_mount_asks_for_a_missing_name_only_to_open_it(front: Front, tmp_pat
             (folder / f"chunk{number}").write_bytes(b"x")
         with pytest.raises(FileNotFoundError):
             (folder / "opened").read_bytes()
-    heads = [each for each in front.requests() if each.startswith("HEAD array/")]
-    assert "HEAD array/opened" in heads
-    assert len(heads) <= 1 + 2, "on a slow machine, the listing expires meanwhile"
+    asked = {each.split()[1] for each in front.requests() if each.startswith(("HEAD array/", "LIST array/"))}
+    names = [each for each in asked if not each.endswith("/")]
+    assert "array/opened" in names
+    assert len(names) <= 1 + 2, "on a slow machine, the listing expires meanwhile"
 
 
 @pytest.mark.parametrize("name", ["step-5.tmp", "tmp-checkpoint-5", "_temporary"])

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Any
 
 from pyalluxio.errors import UfsError
-from pyalluxio.ufs import registry
+from pyalluxio.ufs import Condition, registry
 from pyalluxio.ufs.key_order import LAST
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Objects, Page, Permissions, Stored
@@ -27,6 +27,7 @@ class MemoryBucket(Objects):
     """
 
     type_name = "s3"
+    lists_any_prefix = True
 
     def __init__(self, keys: Iterable[str] = (), *, page_keys: int = 1000, is_sorted: bool = True) -> None:
         self.objects = {key: _version(key) for key in keys}
@@ -106,8 +107,10 @@ class MemoryBucket(Objects):
         await self._request("PUT", key)
         return self.store(key).content_hash
 
-    async def copy(self, source: Stored, target: str, **_: Any) -> str | None:
+    async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._request("COPY", target)
+        if condition is not None:
+            condition.check(target, self.objects[target].content_hash if target in self.objects else None)
         new_hash = self.store(target).content_hash
         content_hash = source.content_hash if self.keeps_hashes else new_hash
         self.objects[target] = Stored(target, source.length_bytes, 1000, content_hash)

@@ -237,6 +237,10 @@ class PathLocks:
             self._note(path)
         lock.granted.set_result(None)
 
+    def is_held(self, path: str) -> bool:
+        """Return whether an operation holds an exclusive lock on a path, or on a directory above it."""
+        return any(self._granted[False].covering(path))
+
     def blocks(self, path: str, own: PathLock | None = None) -> bool:
         """Return whether a change of `path` has to wait for another operation's lock.
 

@@ -30,6 +30,7 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeChanges, is_completing
 from pyalluxio.master.namespace.access_times import AccessTimes
 from pyalluxio.master.namespace.reserved_files import ReservedFiles
+from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.folder_records import FolderRecords
 from pyalluxio.master.namespace.storage.name_clashes import NameClashes
 from pyalluxio.master.namespace.storage.published_files import PublishedFiles
@@ -123,6 +124,7 @@ class FileSystemMaster:
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
+        self.current_names = CurrentNames(self.view, locks)
         self.under_storages = UnderStorages(
             conf,
             self.mount_by_id,
@@ -130,6 +132,7 @@ class FileSystemMaster:
             FolderRecords(store, pipeline, self.mount_by_id).of_mount,
             self.published,
             self._known_by,
+            self.current_names,
         )
         self.clashes = NameClashes(self.view, self.under_storages, clock.monotonic_s)
         self._store = store

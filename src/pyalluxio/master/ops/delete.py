@@ -160,7 +160,8 @@ class DeletePlan(Struct):
             covered.deleted.add(path)
             keeps_parent = self.keeps_parent or path != self.path
             if node.is_directory:
-                steps.append(DeleteDirectory(path, node.ufs_path, node.mount_id, keeps_parent))
+                was_empty = path in listed.by_path and not listed.at(path).names
+                steps.append(DeleteDirectory(path, node.ufs_path, node.mount_id, keeps_parent, was_empty))
             else:
                 steps.append(DeleteFile(path, node.ufs_path, node.mount_id, self.unfinished.get(path), keeps_parent))
         return tuple(steps), outcome

@@ -35,9 +35,10 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode import NO_TTL, Inode
-from pyalluxio.master.state.inode_tree import Lookup, children, children_first, lookup
+from pyalluxio.master.state.inode_tree import Lookup, children, children_first, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import is_local
+from pyalluxio.ufs import fingerprint
 
 # The spelling of the S3 proxy of 2.9.
 UPLOAD_ID = "s3_uploads_mulitpartupload_id"
@@ -194,14 +195,20 @@ def _kept_version(context: ReadContext, checked: _Checked, request: RenameReques
     return older_version.kept_for(checked.replaced, checked.inode)
 
 
-def run(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> None:
+def run(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> bool:
     """Rename the path; any existing target is an error, unless the S3 options replace it.
+
+    Returns whether the under storage has shown that the file at the new path is the version that is known here.
 
     Raises:  AccessDenied; FileDoesNotExist: source, or the target's parent; InvalidPath; FileAlreadyExists;
              FileReplaced; StalePlan.
     """
     assert not request.persist, "run_persisting handles requests to persist"
     _run(context, request, results)
+    moved = results.by_path.get(request.path)
+    if moved is None or (inode := inode_at(context.tx, request.new_path)) is None:
+        return False
+    return fingerprint.is_same_content(inode.ufs_fingerprint, moved.fingerprint)
 
 
 def run_persisting(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> Chunks[None]:

@@ -51,12 +51,14 @@ class DeleteDirectory(Struct, frozen=True):
     """Delete a directory with everything in it, if it exists. A failure becomes the result's `error`.
 
     keeps_parent  as in `DeleteFile`
+    was_empty     it was just listed without any content: a bucket only loses its marker, and no object that is newer
     """
 
     path: str
     ufs_path: str
     mount_id: int
     keeps_parent: bool = True
+    was_empty: bool = False
 
 
 class DeleteKnownDirectory(Struct, frozen=True):
@@ -77,7 +79,8 @@ class Rename(Struct, frozen=True):
 
     If the source is missing and the target exists, this is success if the target has the source's files: an earlier
     attempt moved them. Otherwise it is FAILED_PRECONDITION, and nothing changes. If the source exists, the target is
-    deleted first, as `replaces` says, unless one object replaces another.
+    deleted first, as `replaces` says, unless one object replaces another. The result's `fingerprint` is that of the
+    renamed file, if the storage has reported it.
 
     is_target_free  nothing that was stored is at the target in the namespace. If the storage has a file there
                     nevertheless, it is another program's data: FileAlreadyExists, and nothing changes.

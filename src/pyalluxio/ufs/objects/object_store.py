@@ -125,6 +125,13 @@ class ObjectUfs(Ufs):
     async def has_file(self, path: str) -> bool:
         return await self._file(key_of(path)) is not None
 
+    async def may_exist(self, path: str) -> bool:
+        key = key_of(path)
+        if key != self._root and self._objects.lists_any_prefix and not _CONTROL.search(key):
+            with suppress(UfsAccessDenied):  # a policy may allow only the prefixes of folders
+                return await self._has_prefix(key)
+        return True
+
     async def hides_directory(self, path: str) -> bool:
         """Return whether there are keys below the name of a file."""
         return await self.has_file(path) and await self._has_below(key_of(path))
@@ -293,7 +300,10 @@ class ObjectUfs(Ufs):
         )
 
     async def _has_below(self, key: str) -> bool:
-        async for page in self._objects.pages(_below(key), page_max=1):
+        return await self._has_prefix(_below(key))
+
+    async def _has_prefix(self, prefix: str) -> bool:
+        async for page in self._objects.pages(prefix, page_max=1):
             if page.objects:
                 return True
         return False
@@ -369,15 +379,49 @@ class ObjectUfs(Ufs):
         there = await self._objects.head(key)
         if (there is None or not there.length_bytes) and await self._has_below(key):
             raise AlreadyExists(f"Cannot rename {source} to {target}: the target is a directory.")
-        if there is None or not _is_same(found, there):
-            if condition is not None:
-                condition.check(target, None if there is None else there.content_hash or "")
-            await self._copy(found, key, on_new_hash, condition)
+        is_copied = _is_same(found, there)
+        if condition is not None and not is_copied:
+            condition.check(target, None if there is None else there.content_hash or "")
+        await self._move(found, key, condition, on_new_hash, is_copied=is_copied)
+        await self._keep_parent(found.key)
+
+    async def object_to_move(self, source: str, target: str, *, may_be_directory: bool) -> Stored:
+        """Return the object of a file for `move_object`; changes nothing.
+
+        Raises:   UfsFileDoesNotExist.  AlreadyExists: with `may_be_directory`, if there are keys below the target.
+        """
+        found, key = await self._needed(source), _writable(target)
+        if key == found.key or (may_be_directory and await self._has_below(key)):
+            raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
+        return found
+
+    async def move_object(
+        self, found: Stored, target: str, condition: Condition | None, on_new_hash: OnNewHash
+    ) -> UfsStatus | None:
+        """Rename an object without a look at its target; its old directory may vanish with it.
+
+        Returns the status of the new object; None if another program has replaced the old one meanwhile.
+
+        Raises:   ConditionFailed.
+        """
+        key = _writable(target)
+        moved = await self._move(found, key, condition, on_new_hash, is_copied=False)
+        return None if moved is None else _file_status(moved, await self._objects.permissions(), _name(key))
+
+    async def _move(
+        self, found: Stored, key: str, condition: Condition | None, on_new_hash: OnNewHash | None, *, is_copied: bool
+    ) -> Stored | None:
+        """Copy an object and delete it; return its version afterwards, or None if it was replaced meanwhile."""
+        rehashed: dict[Stored, Stored] = {}
+        if not is_copied:
+            await self._copy(found, key, None if on_new_hash is None else rehashed.__setitem__, condition)
+        replaced: set[str] = set()
         if is_temporary(f"/{found.key}"):  # no other program writes these
             await self._objects.delete([found.key])
         else:
-            await self._delete_copied([found], found.key, key, None)
-        await self._keep_parent(found.key)
+            replaced = await self._delete_copied([found], found.key, key, None)
+        _report_hashes(rehashed, replaced, on_new_hash)
+        return None if replaced else rehashed.get(found, found)
 
     async def _copy(
         self, source: Stored, key: str, on_new_hash: OnNewHash | None, condition: Condition | None = None
@@ -430,6 +474,13 @@ class ObjectUfs(Ufs):
     async def unmark_directory(self, path: str) -> None:
         """Delete the marker of a directory that has content."""
         await self._objects.delete([self._objects.marker(_writable(path))])
+
+    async def delete_markers(self, path: str) -> None:
+        """Delete the objects that keep an empty directory, and nothing in it; its parent may vanish with them."""
+        key = _writable(path)
+        if await self._file(key) is not None:
+            raise InvalidArgument(f"Cannot delete {path} as a directory: it is a file.")
+        await self._objects.delete([_below(key), key])  # the second is an empty object of that name
 
     async def _is_directory(self, key: str, wanted: str) -> bool:
         """Return whether a key is a directory. Raises AlreadyExists: it is a file."""
@@ -496,11 +547,13 @@ class ObjectUfs(Ufs):
                 raise AlreadyExists(f"Cannot rename {source} to {target}: the target exists.")
             await self._objects.put(sign, old.encode(), condition=ABSENT)
         copied: list[Stored] = []
+        rehashed: dict[Stored, Stored] = {}
+        note_hash = None if on_new_hash is None else rehashed.__setitem__
         try:
             async for page in self._objects.pages(_below(old)):
                 await _ask(confirm)
                 copied += page.objects
-                await self._copy_all(old, new, page.objects, goes_on, on_new_hash)
+                await self._copy_all(old, new, page.objects, goes_on, note_hash)
         except NotLeader:
             raise  # the next leader continues
         except AlluxioError as error:
@@ -512,13 +565,17 @@ class ObjectUfs(Ufs):
                 raise error
         # Each folder's marker comes after its content, so that the folder exists until everything in it is deleted.
         copied.sort(key=lambda found: found.key, reverse=True)
-        await self._delete_copied(copied, old, new, confirm)
+        _report_hashes(rehashed, await self._delete_copied(copied, old, new, confirm), on_new_hash)
         await self._objects.delete([old])  # an empty object of that name
         await self._keep_parent(old)
         await self._objects.delete([sign])
 
-    async def _delete_copied(self, copied: Sequence[Stored], old: str, new: str, confirm: Confirm | None) -> None:
-        """Delete the objects that were copied from `old` to `new`; copy those again that were replaced meanwhile."""
+    async def _delete_copied(self, copied: Sequence[Stored], old: str, new: str, confirm: Confirm | None) -> set[str]:
+        """Delete the objects that were copied from `old` to `new`; copy those again that were replaced meanwhile.
+
+        Returns the keys of the replaced ones.
+        """
+        replaced: set[str] = set()
         for copies in range(1, COPIES_MAX + 1):
             changed: list[Stored] = []
             for begin in range(0, len(copied), DELETED_AT_ONCE):
@@ -526,7 +583,8 @@ class ObjectUfs(Ufs):
                 with _saying(f"The copy {new} is complete; delete what is left of {old} when that is allowed."):
                     changed += await self._objects.delete_unchanged(copied[begin : begin + DELETED_AT_ONCE])
             if not changed:
-                return
+                break
+            replaced.update(found.key for found in changed)
             if copies < COPIES_MAX:
                 await self._copy_all(old, new, changed, goes_on=False)
                 copied = changed
@@ -537,6 +595,7 @@ class ObjectUfs(Ufs):
                 found.key,
                 new + found.key[len(old) :],
             )
+        return replaced
 
     async def _remove_copies(self, old: str, new: str, copied: Sequence[Stored], confirm: Confirm | None) -> None:
         """Delete the copies of a failed rename, but no objects that another program has written there."""
@@ -684,6 +743,13 @@ def _saying(progress: str) -> Iterator[None]:
         yield
     except REFUSALS as error:
         raise reworded(error, f"{error} {progress}") from None
+
+
+def _report_hashes(rehashed: Mapping[Stored, Stored], replaced: set[str], on_new_hash: OnNewHash | None) -> None:
+    """Report the copies that got a new hash. That of a replaced object may have its new content: it is left out."""
+    for before, after in rehashed.items():
+        if on_new_hash is not None and before.key not in replaced:
+            on_new_hash(before, after)
 
 
 async def _ask(confirm: Confirm | None) -> None:

@@ -63,6 +63,7 @@ class Objects(ABC):
     """One bucket. Every call may raise the errors of `object_errors.translated`."""
 
     type_name: str
+    lists_any_prefix = False  # also one that does not end with a slash
     limiter: Limiter = UNLIMITED  # each request waits for it
 
     @abstractmethod

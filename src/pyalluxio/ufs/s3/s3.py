@@ -63,6 +63,7 @@ class S3Objects(ObstoreObjects):
         super().__init__(settings.type_name, settings.place, self._connect, settings.permissions)
         self._settings = settings
         self._bucket = settings.bucket
+        self.lists_any_prefix = settings.folder_suffix == USUAL and not settings.bucket.endswith(EXPRESS)
         self._connection: Connection | None = None
         self._service = settings.service or AMAZON
         self._threads = FairThreads(settings.threads, thread_name_prefix="ufs-s3")

@@ -261,7 +261,10 @@ def test_mount_points_inside_are_unmounted_and_emptied(namespace: Namespace) -> 
     plan = namespace.ask(delete.plan, request)
     assert plan.listings == [ListAll("/d", "/ufs/d", 1), ListAll("/d/m/e", "s3://bucket/d/m/e", 77)]
     steps, outcome = plan.steps(UfsResults({"/d": StepResult(), "/d/m/e": StepResult(names=("f",))}))
-    assert steps == (DeleteDirectory("/d", "/ufs/d", 1), DeleteDirectory("/d/m/e", "s3://bucket/d/m/e", 77))
+    assert steps == (
+        DeleteDirectory("/d", "/ufs/d", 1, was_empty=True),
+        DeleteDirectory("/d/m/e", "s3://bucket/d/m/e", 77),
+    )
     results = UfsResults({step.path: StepResult() for step in steps})
     namespace.run(delete.run, request, plan.outcome(outcome, results))
     kinds = [type(entry) for entry in namespace.emitted]

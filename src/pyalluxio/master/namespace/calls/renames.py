@@ -32,7 +32,7 @@ async def rename(
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:
-        await master.change(user, request)
+        is_known_version = await master.change(user, request)
     except ConditionFailed as error:
         await metadata.resync(request.new_path)  # the loser of a race reads the winner's file next
         if request.if_file_id is not None:
@@ -41,8 +41,8 @@ async def rename(
     except DirectoryVanished:
         # After this, it only has what exists in the cluster alone.
         await metadata.resync(request.path)
-        await master.change(user, request)
-    metadata.moved(request.path, request.new_path)
+        is_known_version = await master.change(user, request)
+    metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
 
 
 def _may_be_directory(master: FileSystemMaster, path: str) -> bool:

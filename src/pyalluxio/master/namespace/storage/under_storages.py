@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 
+from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import (
     REFUSALS,
@@ -23,6 +27,7 @@ from pyalluxio.errors import (
     refusal_in,
 )
 from pyalluxio.master.commit.confirmation import Fence
+from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
 from pyalluxio.master.namespace.storage.published_files import Content, PublishedFiles
 from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageHealth
@@ -59,6 +64,7 @@ class UnderStorages:
         folder_record: Callable[[int], FolderRecord],
         published: PublishedFiles,
         known_by: Callable[[str], Sequence[StoredFile]],
+        names: CurrentNames,
     ) -> None:
         """
         parents_of     the directories above a path in the namespace, within its mount, top-down
@@ -69,6 +75,7 @@ class UnderStorages:
         self._folder_record = folder_record
         self._published = published
         self._known_by = known_by
+        self._names = names
         self._parents_of = parents_of
         self._mount_by_id = mount_by_id
         self._open: dict[int, Ufs] = {}
@@ -225,11 +232,12 @@ class UnderStorages:
         ufs = self.of_mount(step.mount_id)
         match step:
             case steps.MakeDirectory():
-                return await self._with_parents(ufs, step.path, fence, lambda: _make_directory(ufs, step))
+                make = partial(_make_directory, ufs, step, self._names)
+                return await self._with_parents(ufs, step.path, fence, make)
             case steps.DeleteFile():
                 return await _attempt(self._delete_file(ufs, step), step.ufs_path)
             case steps.DeleteDirectory():
-                return await _attempt(_delete_all(ufs, step.ufs_path, fence, step.keeps_parent), step.ufs_path)
+                return await _attempt(self._delete_directory(ufs, step, fence), step.ufs_path)
             case steps.DeleteKnownDirectory():
                 await _check_known(ufs, step)
                 return await _attempt(_delete_all(ufs, step.ufs_path, fence), step.ufs_path)
@@ -249,7 +257,7 @@ class UnderStorages:
             case steps.LookAgain():
                 return await _look_again(ufs, step)
             case steps.SetAttributes():
-                return await _set_attributes(ufs, step)
+                return await _set_attributes(ufs, step, self._names)
             case steps.PublishPersisted():
                 return await self._with_parents(ufs, step.path, fence, lambda: _publish(ufs, step))
         raise InvalidArgument(f"The under storage does not support {type(step).__name__}.")
@@ -265,8 +273,24 @@ class UnderStorages:
         if is_own:
             await ufs.delete_object(step.ufs_path)
         if step.keeps_parent:
-            await ufs.keep_parent(step.ufs_path)
+            await self._keep_parent(ufs, step.path, step.ufs_path)
         return is_own
+
+    async def _delete_directory(self, ufs: Ufs, step: steps.DeleteDirectory, fence: Fence) -> None:
+        if not isinstance(ufs, ObjectUfs):
+            await _delete_all(ufs, step.ufs_path, fence)
+            return
+        if step.was_empty:
+            await ufs.delete_markers(step.ufs_path)
+        else:
+            await ufs.delete_directory(step.ufs_path, recursive=True, confirm=fence.confirm, keeps_parent=False)
+        if step.keeps_parent and not is_temporary(step.path):
+            await self._keep_parent(ufs, step.path, step.ufs_path)
+
+    async def _keep_parent(self, ufs: ObjectUfs, path: str, ufs_path: str) -> None:
+        """Keep the directory that has just lost a path in its bucket."""
+        if not self._names.has_stored_file(paths.parent(path)):
+            await ufs.keep_parent(ufs_path)
 
     async def _with_parents(
         self, ufs: Ufs, path: str, fence: Fence, act: Callable[[], Awaitable[StepResult]]
@@ -294,7 +318,7 @@ class UnderStorages:
                 return False
             for parent in parents:
                 await fence.confirm()
-                await _make_directory(ufs, parent)
+                await _make_directory(ufs, parent, self._names)
         except NotLeader:
             raise
         except AlluxioError as error:
@@ -306,6 +330,10 @@ class UnderStorages:
     async def _rename(self, ufs: Ufs, step: steps.Rename, fence: Fence, *, is_repeated: bool) -> StepResult:
         condition = None
         try:
+            if isinstance(ufs, ObjectUfs) and not is_repeated and _is_one_object(step):
+                # Both paths are examined only if the bucket does not have what the namespace shows.
+                with suppress(AlreadyExists, UfsFileDoesNotExist):
+                    return await self._move_object(ufs, step)
             source = await ufs.status(step.ufs_path)
             if step.is_directory and await ufs.is_rename_under_way(step.ufs_path, step.new_ufs_path):
                 pass  # an earlier leader began it, after it had removed the target
@@ -351,6 +379,17 @@ class UnderStorages:
                 f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error}"
             ) from error
 
+    async def _move_object(self, ufs: ObjectUfs, step: steps.Rename) -> StepResult:
+        new_hashes: list[steps.NewHash] = []
+        condition = ABSENT if step.is_target_free and step.replaces is None else None
+        may_be_directory = not self._names.is_current(step.new_path)
+        found = await ufs.object_to_move(step.ufs_path, step.new_ufs_path, may_be_directory=may_be_directory)
+        with _may_interrupt(ufs, step):
+            status = await ufs.move_object(found, step.new_ufs_path, condition, partial(_note_hash, step, new_hashes))
+            if not (is_temporary(step.path) or paths.is_below(step.new_path, paths.parent(step.path))):
+                await self._keep_parent(ufs, step.path, step.ufs_path)
+        return StepResult(fingerprint=fingerprint_text(ufs, status), new_hashes=new_hashes)
+
     async def _probe(self, step: steps.ProbeMount) -> StepResult:
         """Check a URI to be mounted; the result's error is the reason if it cannot be."""
         try:
@@ -383,12 +422,12 @@ def fingerprint_text(ufs: Ufs, status: UfsStatus | None, content_hash: str | Non
     return "" if status is None else fingerprint.text_of(ufs.type_name, status, content_hash)
 
 
-async def _make_directory(ufs: Ufs, step: steps.MakeDirectory) -> StepResult:
+async def _make_directory(ufs: Ufs, step: steps.MakeDirectory, names: CurrentNames) -> StepResult:
     options = MkdirOptions(owner=step.owner, group=step.group, mode=step.mode, create_parents=False)
     try:
         if isinstance(ufs, ObjectUfs):
             if not step.is_implied:
-                await ufs.mark_directory(step.ufs_path, may_be_file=not step.is_free)
+                await ufs.mark_directory(step.ufs_path, may_be_file=not (step.is_free or names.is_current(step.path)))
             return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status_of_directory(step.ufs_path)))
         made = await ufs.make_directory(step.ufs_path, options)
     except AlreadyExists as error:
@@ -439,19 +478,34 @@ async def _condition_of(ufs: Ufs, step: steps.Rename, source: UfsStatus, *, is_r
 
 
 async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition | None) -> list[steps.NewHash]:
-    """Rename in the storage. A bucket copies and then deletes, so its failure may leave any part of that done."""
+    """Rename in the storage, with all of its own checks."""
     new_hashes: list[steps.NewHash] = []
-
-    def note(old: Stored, new: Stored) -> None:
-        name = old.key[len(key_of(step.ufs_path)) + 1 :]
-        new_hashes.append(steps.NewHash(name, old.content_hash or "", new.content_hash or "", new.is_hash_opaque))
-
-    of_bucket = {"on_new_hash": note} if isinstance(ufs, ObjectUfs) else {}
-    try:
+    of_bucket = {"on_new_hash": partial(_note_hash, step, new_hashes)} if isinstance(ufs, ObjectUfs) else {}
+    with _may_interrupt(ufs, step):
         if step.is_directory:
             await ufs.rename_directory(step.ufs_path, step.new_ufs_path, confirm=fence.confirm, **of_bucket)
         else:
             await ufs.rename_file(step.ufs_path, step.new_ufs_path, condition=condition, **of_bucket)
+    return new_hashes
+
+
+def _is_one_object(step: steps.Rename) -> bool:
+    """Return whether a rename moves one object, and needs to know nothing about the one at its target."""
+    return not (
+        step.is_directory or isinstance(step.replaces, steps.DeleteKnownDirectory) or step.if_stored is not None
+    )
+
+
+def _note_hash(step: steps.Rename, new_hashes: list[steps.NewHash], old: Stored, new: Stored) -> None:
+    name = old.key[len(key_of(step.ufs_path)) + 1 :]
+    new_hashes.append(steps.NewHash(name, old.content_hash or "", new.content_hash or "", new.is_hash_opaque))
+
+
+@contextmanager
+def _may_interrupt(ufs: Ufs, step: steps.Rename) -> Iterator[None]:
+    """Surround a rename. A bucket copies and then deletes, so its failure may leave any part of that done."""
+    try:
+        yield
     except UfsError as error:
         if not ufs.is_object_store:
             raise
@@ -459,12 +513,9 @@ async def _move(ufs: Ufs, step: steps.Rename, fence: Fence, condition: Condition
             f"Failed to rename {step.ufs_path} to {step.new_ufs_path} in the under storage: {error} The master "
             "completes the rename if the storage answers again soon."
         ) from error
-    return new_hashes
 
 
-async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence, keeps_parent: bool = True) -> bool:
-    if isinstance(ufs, ObjectUfs) and not keeps_parent:
-        return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm, keeps_parent=False)
+async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence) -> bool:
     return await ufs.delete_directory(ufs_path, recursive=True, confirm=fence.confirm)
 
 
@@ -488,7 +539,7 @@ async def _look_again(ufs: Ufs, step: steps.LookAgain) -> StepResult:
         return _failed(error)
 
 
-async def _attempt(deletion: Awaitable[bool], ufs_path: str) -> StepResult:
+async def _attempt(deletion: Awaitable[object], ufs_path: str) -> StepResult:
     """Await a deletion whose failure the operation handles: it is returned with the path."""
     try:
         await deletion
@@ -551,7 +602,11 @@ async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
             )
 
 
-async def _set_attributes(ufs: Ufs, step: steps.SetAttributes) -> StepResult:
+async def _set_attributes(ufs: Ufs, step: steps.SetAttributes, names: CurrentNames) -> StepResult:
+    if isinstance(ufs, ObjectUfs) and names.is_current(step.path):
+        await asyncio.sleep(0)  # a tree has a step for each path, and other calls must get their turn
+        # The inode takes only owner, group and mode from this, which are the same for the whole bucket.
+        return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status_of_directory(step.ufs_path)))
     if ufs.is_object_store:  # objects have no owner or mode of their own
         return StepResult(fingerprint=fingerprint_text(ufs, await ufs.status(step.ufs_path)))
     is_of_mode = False

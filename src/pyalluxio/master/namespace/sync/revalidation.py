@@ -214,6 +214,12 @@ class Revalidation:
             return self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END
         return self._times.confirmed_s(subject.path, top) <= self._status_since_s(subject, path, ages, now_s)
 
+    def is_young(self, context: ReadContext, path: str) -> bool:
+        """Return whether a lookup would need no request. Under a sync interval, that of a missing name may need one."""
+        if self.ages_at(context, path, Wanted())[0].is_interval and _subject_of(context, path).inode is None:
+            return False
+        return not self.is_due(context, path, Wanted(), Descendants.NONE)
+
     def _status_since_s(self, subject: _Subject, path: str, ages: Ages, now_s: float) -> float:
         age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s
         return self._times.since_s(path, Descendants.NONE, now_s - age_s)
@@ -313,7 +319,7 @@ class Revalidation:
                 folder.probed_s, folder.probed = now_s, set()
             if len(folder.probed) >= PROBES_MAX:
                 return
-        if may_be_directory or await self._once((path,), now_s, partial(self._has_file, path)):
+        if await self._once((path, may_be_directory), now_s, partial(self._may_exist, path, may_be_directory)):
             await self._once(path, now_s, partial(self._check, path, self._by_age(path, wanted)))
         # Only now, or the opens of many new files at once would count as probes.
         if len(folder.probed) < PROBES_MAX and self._inode(path) is None:
@@ -321,13 +327,14 @@ class Revalidation:
             if len(folder.probed) == PROBES_MAX:  # a writer that looks before it creates is not probing
                 folder.probed = {each for each in folder.probed if self._inode(each) is None}
 
-    async def _has_file(self, path: str) -> bool:
+    async def _may_exist(self, path: str, may_be_directory: bool) -> bool:
         self.counts.checks += 1
         with self._master.view() as context:
             ufs_path, mount = context.mounts.resolve(path)
         storages = self._master.under_storages
-        has_file = partial(storages.of_mount(mount.mount_id).has_file, ufs_path)
-        return await storages.health(mount.mount_id).ask(has_file, f"{ufs_path} cannot be looked up")
+        ufs = storages.of_mount(mount.mount_id)
+        request = partial(ufs.may_exist if may_be_directory else ufs.has_file, ufs_path)
+        return await storages.health(mount.mount_id).ask(request, f"{ufs_path} cannot be looked up")
 
     async def _list_for_name(
         self, path: str, parent: Inode, top: str, wanted: Wanted, ages: Ages, since_s: float

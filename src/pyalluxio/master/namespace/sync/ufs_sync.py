@@ -110,6 +110,7 @@ class Metadata:
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
         self.first_reads = FirstReads(master, trees, owner_of)
         master.dropped = self.forget
+        master.current_names.is_young = self.revalidation.is_young
 
     def reset(self) -> None:
         """Forget all findings at the begin of a term, since other masters may have led meanwhile.
@@ -164,10 +165,13 @@ class Metadata:
         if self.revalidation.has_max_age(path) and not paths.is_temporary(path):
             self.times.checked(path, self.revalidation.now_s())
 
-    def moved(self, source: str, target: str) -> None:
-        """Note a rename. The storage has moved what it had, which the namespace may not have known."""
+    def moved(self, source: str, target: str, *, is_known_version: bool = False) -> None:
+        """Note a rename. The storage has moved what it had, which the namespace may not have known.
+
+        is_known_version  the storage has shown that this was the file of the namespace
+        """
         self.absent.moved_to(target)
-        if paths.is_temporary(source):
+        if is_known_version or paths.is_temporary(source):
             self.wrote(target)
             return
         with suppress(InvalidPath, NotLeader), self._master.view() as context:

@@ -1,0 +1,66 @@
+"""What a change may take from the namespace instead of asking a bucket again.
+
+The rule: whether a name is a file, a directory or free is taken from the namespace, as long as a client's lookup would
+be answered from it, too. So each name is asked for once within its maximum age, by whichever call needs it first.
+
+That saves only checks whose wrong answer destroys nothing. If another program has just made a folder of a free name,
+the bucket ends up with both, as if that program had come second. Which version of an object is copied, replaced on a
+condition, or deleted after its copy is always decided by the bucket.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from itertools import islice
+
+from pyalluxio import path as paths
+from pyalluxio.errors import InvalidPath
+from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.commit.path_locks import PathLocks
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.forget_vanished import is_under_way
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import children_first, inode_at, lookup
+
+# Paths below a directory among which a stored file is sought. Parallel deletions have locked the first ones.
+EXAMINED_MAX = 64
+
+
+class CurrentNames:
+    """is_young  whether the storage's last answer about a path still counts; set by the owner of that evidence"""
+
+    def __init__(self, view: Callable[[], AbstractContextManager[ReadContext]], locks: PathLocks) -> None:
+        self._view = view
+        self._locks = locks
+        self.is_young: Callable[[ReadContext, str], bool] = lambda context, path: False
+
+    def is_current(self, path: str) -> bool:
+        """Return whether the storage has at a path what the namespace shows there: a file, a directory or nothing."""
+        with self._view() as context:
+            try:
+                inode = lookup(context.tx, path).inode
+            except InvalidPath:
+                return False
+            return (inode is None or _is_stored(inode)) and self.is_young(context, path)
+
+    def has_stored_file(self, directory: str) -> bool:
+        """Return whether the object of a file keeps a directory in its bucket; call it after deleting another one.
+
+        A locked file does not count. Otherwise the deletions of the last two files could each rely on the other.
+        """
+        with self._view() as context:
+            top, mounts = inode_at(context.tx, directory), context.mounts
+            return top is not None and any(
+                not inode.is_directory
+                and _is_stored(inode)
+                and not (paths.is_temporary(path) or self._locks.is_held(path))
+                and mounts.mount_of(path) == mounts.mount_of(directory)
+                and self.is_young(context, path)
+                for path, inode in islice(children_first(context.tx, top, directory), EXAMINED_MAX)
+            )
+
+
+def _is_stored(inode: Inode) -> bool:
+    is_settled = inode.is_directory or not is_under_way(inode)
+    return inode.persistence_state == PERSISTED and bool(inode.ufs_fingerprint) and is_settled
