@@ -6,9 +6,12 @@ import base64
 import functools
 import hashlib
 import json
+import os
 import random
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
+from pathlib import Path
 from urllib.parse import unquote
 
 import pytest
@@ -21,7 +24,7 @@ from tests.support.waiting import pace
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import DirectoryNotEmpty, UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import DirectoryNotEmpty, ObjectArchived, UfsAccessDenied, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs import ABSENT, ConditionFailed, Ufs
 from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.azure import uploads
@@ -108,15 +111,31 @@ async def test_a_failed_copy_leaves_the_source(
     assert len(odd.seen(lambda request: request.query.get("comp") == "copy")) == (state == "pending")
 
 
-async def test_a_copy_ends_although_its_state_is_secret(azure: AzureServer, odd: OddService, container: str) -> None:
-    """Without the account's key, some names cannot be asked for: their files could never be renamed."""
+async def test_a_rename_keeps_the_tier(azure: AzureServer, odd: OddService, container: str) -> None:
+    """Cool blobs became hot, and the read of an archived one was repeated for minutes."""
     root = f"abfs://{container}@{HOST}"
     store = ufs.open(root, azure.options_at(odd.endpoint))
-    await put(store, f"{root}/old", b"bytes")
-    odd.answer(lambda request: is_look(request) and "urllib3" in request.headers["user-agent"], Answer(403))
-    await store.rename_file(f"{root}/old", f"{root}/new")
-    assert azure.keys(container) == ["new"]
-    assert await store.read(f"{root}/new", 0, 9) == b"bytes"
+    for tier in ("Cool", "Archive"):
+        azure.put(container, f"d/{tier}")
+        azure.ask("PUT", f"{container}/d/{tier}", headers={"x-ms-access-tier": tier}, comp="tier")
+    with pytest.raises(ObjectArchived):
+        await store.read(f"{root}/d/Archive", 0, 1)
+    with pytest.raises(ObjectArchived, match="d/Archive is archived.*Nothing was renamed"):
+        await store.rename_directory(f"{root}/d", f"{root}/e")
+    await store.rename_file(f"{root}/d/Cool", f"{root}/new")
+    assert azure.keys(container) == ["d/Archive", "new"]
+    copies = odd.seen(lambda request: "x-ms-copy-source" in request.headers)
+    assert {request.headers["x-ms-access-tier"] for request in copies} == {"Cool"}
+
+
+@pytest.fixture
+def without_key(odd: OddService, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
+    """The options of a mount that takes its credentials from variables that the test sets."""
+    for name in [name for name in os.environ if name.startswith(("AZURE_", "IDENTITY_"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("AZURE_MSI_ENDPOINT", f"{odd.endpoint}/machine/token")  # never the machine's own
+    monkeypatch.setenv("AZURE_AUTHORITY_HOST", f"{odd.endpoint}/")
+    return {"fs.azure.abfs.endpoint": odd.endpoint.partition("://")[2]}
 
 
 HADOOP = {"hdi_isfolder": "true"}
@@ -164,11 +183,20 @@ def hierarchical(azure: AzureServer, odd: OddService, container: str) -> None:
     odd.serve(lambda request: request.method == "DELETE", deleted)
 
 
-async def test_real_folders_go_after_their_content(azure: AzureServer, odd: OddService, container: str) -> None:
+@pytest.mark.parametrize("has_key", [True, False], ids=["key", "SAS"])
+async def test_real_folders_go_after_their_content(
+    azure: AzureServer,
+    odd: OddService,
+    container: str,
+    without_key: dict[str, str],
+    monkeypatch: pytest.MonkeyPatch,
+    has_key: bool,
+) -> None:
     """With hierarchical namespaces, `rm -R` deleted the files and then failed at the folders."""
     hierarchical(azure, odd, container)
     root = f"abfs://{container}@{HOST}"
-    store = ufs.open(root, azure.options_at(odd.endpoint))
+    monkeypatch.setenv("AZURE_STORAGE_SAS_TOKEN", f"?{azure.sas(container)}")
+    store = ufs.open(root, azure.options_at(odd.endpoint) if has_key else without_key)
     for folder in ("a", "a/b", "a/b/c", "a/empty"):
         azure.put(container, folder, b"", HADOOP)
     for file in ("a/f", "a/b/f", "a/b/c/f"):
@@ -186,20 +214,50 @@ async def test_real_folders_go_after_their_content(azure: AzureServer, odd: OddS
     assert azure.keys(container) == []
 
 
-async def test_an_application_may_ask_for_every_name(odd: OddService) -> None:
+APPLICATION = {"AZURE_CLIENT_ID": "an id", "AZURE_TENANT_ID": "tenant"}
+
+
+@pytest.mark.parametrize(
+    ("variables", "sent"),
+    [
+        (None, "client_secret=a+secret"),
+        (APPLICATION | {"AZURE_CLIENT_SECRET": "another"}, "client_secret=another"),
+        (APPLICATION | {"AZURE_FEDERATED_TOKEN_FILE": "jwt"}, "client_assertion=of-the-pod"),
+        ({"AZURE_CLIENT_ID": "assigned"}, "client_id=assigned"),
+    ],
+    ids=["options", "application", "workload identity", "managed identity"],
+)
+async def test_an_identity_may_ask_for_every_name(
+    odd: OddService,
+    without_key: dict[str, str],
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Path,
+    variables: dict[str, str] | None,
+    sent: str,
+) -> None:
     """Its token has to reach all requests: one that is signed in another way is refused for a name with a blank."""
-    token = {"access_token": "a token", "expires_in": 3600, "token_type": "Bearer"}
+    (tmp_path / "jwt").write_text("of-the-pod")
+    monkeypatch.chdir(tmp_path)
+    # A user's own application must not get the servers' key.
+    for name, text in (variables or {"AZURE_STORAGE_ACCOUNT_KEY": KEY}).items():
+        monkeypatch.setenv(name, text)
+    token = {
+        "access_token": "a token",
+        "expires_in": 3600,
+        "expires_on": str(int(time.time()) + 3600),
+        "token_type": "Bearer",
+    }
     odd.answer(lambda request: request.path.endswith("/token"), Answer(200, json.dumps(token).encode()))
     odd.answer(lambda request: request.headers.get("authorization") != "Bearer a token", Answer(403))
     odd.answer(lambda request: request.method == "HEAD", Answer(404))
     odd.answer(lambda _: True, Answer(200, b"<EnumerationResults><Blobs/><NextMarker/></EnumerationResults>"))
     application = {"id": "an id", "secret": "a secret", "endpoint": f"{odd.endpoint}/tenant/oauth2/token"}
     options = {f"fs.azure.account.oauth2.client.{name}": text for name, text in application.items()}
-    options["fs.azure.abfs.endpoint"] = odd.endpoint.partition("://")[2]
-    store = ufs.open(f"abfs://files@{HOST}", options)
+    store = ufs.open(f"abfs://files@{HOST}", without_key | ({} if variables else options))
     assert await store.status("/a name") is None
     assert await store.status("/another name") is None
-    assert len(odd.seen(lambda request: request.path.endswith("/token"))) == 2, "one of each library"
+    [login] = odd.seen(lambda request: request.path.endswith("/token"))
+    assert sent in login.target + login.body.decode()
     assert {request.headers["authorization"] for request in odd.seen(lambda request: request.method == "HEAD")} == {
         "Bearer a token"
     }
@@ -233,14 +291,34 @@ async def test_a_copy_waits_for_one_that_was_interrupted(azure: AzureServer, odd
     assert azure.keys(container) == ["new"]
 
 
-async def test_credentials_of_the_environment(
-    azure: AzureServer, container: str, monkeypatch: pytest.MonkeyPatch
+async def test_a_sas_for_reading(
+    azure: AzureServer, container: str, without_key: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Only obstore knows them, and it signs no names with special characters: those must work all the same."""
-    monkeypatch.setenv("AZURE_STORAGE_ACCOUNT_KEY", KEY)
-    monkeypatch.setenv("AZURE_MSI_ENDPOINT", f"{azure.endpoint}/nobody")  # never the machine's own
+    """The manual names these two permissions. A write has to say that one is missing, without showing the SAS."""
+    monkeypatch.setenv("AZURE_STORAGE_SAS_TOKEN", azure.sas(container, "rl"))
+    azure.put(container, "d/f")
+    store = ufs.open(f"abfs://{container}@{HOST}", without_key)
+    assert [name async for name, _ in store.list_recursive("/")] == ["d", "d/f"]
+    assert await store.read("/d/f", 0, 9) == b"x"
+    for change in (lambda: store.write("/g", b"x"), lambda: store.delete_directory("/d", recursive=True)):
+        with pytest.raises(UfsAccessDenied, match="AuthorizationPermissionMismatch") as caught:
+            await change()
+        assert "sig=" not in str(caught.value)
+
+
+@pytest.mark.parametrize("variable", ["AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_SAS_TOKEN"])
+async def test_credentials_of_the_environment(
+    azure: AzureServer,
+    odd: OddService,
+    container: str,
+    without_key: dict[str, str],
+    monkeypatch: pytest.MonkeyPatch,
+    variable: str,
+) -> None:
+    """Unlike a key in an option, they gave no checksums, no conditional deletions, and no keys that are not paths."""
+    monkeypatch.setenv(variable, KEY if variable.endswith("KEY") else azure.sas(container))
     root = f"abfs://{container}@{HOST}"
-    store = ufs.open(root, {"fs.azure.abfs.endpoint": azure.endpoint.partition("://")[2]})
+    store = ufs.open(root, without_key)
     azure.put(container, "a", b"", HADOOP)
     azure.put(container, "a/slash/", b"")
     await put(store, f"{root}/a/a file", b"bytes")
@@ -250,6 +328,10 @@ async def test_credentials_of_the_environment(
     assert await store.status(f"{root}/no file") is None
     assert await store.delete_directory(f"{root}/b", recursive=True) is True
     assert azure.keys(container) == []
+    uploads_seen = odd.seen(lambda request: request.method == "PUT" and request.body)
+    assert {"content-md5" in request.headers for request in uploads_seen} == {True}
+    assert odd.seen(lambda request: request.method == "DELETE" and "if-match" in request.headers)
+    await check_strange_keys(store, root, functools.partial(azure.put, container), lambda: azure.keys(container))
 
 
 async def test_all_requests_take_the_proxy(

@@ -11,6 +11,7 @@ import pytest
 
 from pyalluxio import ufs
 from pyalluxio.errors import ConfigurationError, InvalidArgument
+from pyalluxio.ufs.azure.settings import of_azure
 from pyalluxio.ufs.s3.connection import connect, located
 from pyalluxio.ufs.s3.settings import S3Settings, of_s3
 from tests.support.configuration import conf_of
@@ -98,8 +99,9 @@ def test_azure_takes_the_key_of_the_account(scheme: str) -> None:
     """Hadoop's option names the host, and people copy it from either of the two that an account has."""
     key = base64.b64encode(b"secret").decode()
     options = {"fs.azure.account.key.acc.blob.core.windows.net": key}
-    config = opened(f"{scheme}://files@acc.dfs.core.windows.net/x", options).config
-    assert (config["account_name"], config["account_key"], config["container_name"]) == ("acc", key, "files")
+    store = opened(f"{scheme}://files@acc.dfs.core.windows.net/x", options)
+    assert (store.config["account_name"], store.config["container_name"]) == ("acc", "files")
+    assert store.credential_provider()["access_key"] == key
 
 
 @pytest.mark.parametrize(
@@ -118,11 +120,11 @@ def test_each_azure_cloud_has_its_own_addresses(host: str, login: str, blobs: st
     """Accounts of the US Government and of China were looked for, and their keys sent, in the public cloud."""
     application = {"id": "an id", "secret": "a secret", "endpoint": f"{login}/a-tenant/oauth2/token"}
     options = {f"fs.azure.account.oauth2.client.{name}": text for name, text in application.items()}
-    config = opened(f"abfss://files@{host}/x", options).config
+    config = of_azure(f"abfss://files@{host}/x", conf_of({}).with_mount_options(options)).config
     assert (config["endpoint"], config["authority_host"], config["tenant_id"]) == (blobs, login, "a-tenant")
     key = base64.b64encode(b"secret").decode()
-    config = opened(f"abfss://files@{host}/x", {f"fs.azure.account.key.{host}": key}).config
-    assert (config["endpoint"], config["account_key"]) == (blobs, key)
+    store = opened(f"abfss://files@{host}/x", {f"fs.azure.account.key.{host}": key})
+    assert (store.config["endpoint"], store.credential_provider()["access_key"]) == (blobs, key)
 
 
 def test_a_transfer_may_take_longer_than_any_silence(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping
 
@@ -66,15 +65,13 @@ def missing_credentials(uri: str, options: Mapping[str, str], conf: Configuratio
 def _missing_for_azure(uri: str, own: Configuration, with_site: Configuration) -> str:
     """Compare the credentials that the options alone give with those that the mount would use.
 
-    An account key in the site file takes precedence over an application in the options. So do the credentials that
-    obstore finds in variables of the environment.
+    An account key in the site file takes precedence over an application in the options.
     """
     given, used = of_azure(uri, own), of_azure(uri, with_site)
     if "account_key" in given.config:
         is_own = given.config["account_key"] == used.config["account_key"]
     else:
-        has_variables = any(name.startswith("AZURE_") for name in os.environ)
-        is_own = "client_secret" in given.config and "account_key" not in used.config and not has_variables
+        is_own = "client_secret" in given.config and "account_key" not in used.config
     return "" if is_own else f"fs.azure.account.key.{given.place.address}"
 
 

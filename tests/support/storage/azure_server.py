@@ -45,6 +45,14 @@ class AzureServer:
         """Return what a mount needs that finds the service at an address."""
         return {f"fs.azure.account.key.{HOST}": KEY, "fs.azure.abfs.endpoint": urlsplit(endpoint).netloc}
 
+    @staticmethod
+    def sas(container: str, permissions: str = "racwdl") -> str:
+        """Return a shared access signature for a container."""
+        version, expiry = "2020-12-06", "2099-01-01T00:00:00Z"
+        text = "\n".join([permissions, "", expiry, f"/blob/{ACCOUNT}/{container}", "", "", "", version, "c", *[""] * 7])
+        signature = base64.b64encode(hmac.digest(base64.b64decode(KEY), text.encode(), hashlib.sha256)).decode()
+        return urlencode({"sv": version, "sr": "c", "sp": permissions, "se": expiry, "sig": signature})
+
     def new_container(self) -> str:
         name = f"container-{secrets.token_hex(4)}"
         self.ask("PUT", name, restype="container")

@@ -23,27 +23,27 @@ import obstore
 from msgspec.structs import replace
 
 from pyalluxio.errors import (
-    AlluxioError,
+    REFUSALS,
     AlreadyExists,
-    ConfigurationError,
     StorageRefused,
     UfsAccessDenied,
     UfsError,
     UfsFileDoesNotExist,
 )
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes, tag_set, tags_in
+from pyalluxio.ufs.azure.credentials import credentials_of
 from pyalluxio.ufs.azure.keys import IS_FOLDER, AzureKeys
 from pyalluxio.ufs.azure.requests import AzureRequests
 from pyalluxio.ufs.azure.settings import AzureSettings
 from pyalluxio.ufs.azure.uploads import BlobWriter
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import metadata_names
-from pyalluxio.ufs.objects.http_connections import Refused
+from pyalluxio.ufs.objects.error_tables import Cause
+from pyalluxio.ufs.objects.http_connections import sender
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
-from pyalluxio.ufs.objects.object_errors import code_of
+from pyalluxio.ufs.objects.object_errors import code_of, error_of
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
-    UPLOADED_BYTES,
     ObstoreObjects,
     stored,
     upload_timeout_s,
@@ -53,7 +53,6 @@ from pyalluxio.ufs.objects.unusual_keys import is_path
 log = logging.getLogger(__name__)
 
 COPY_SILENCE_S = 900.0  # without progress
-_PASSING = ("ServerBusy", "InternalError", "OperationTimedOut", "500", "502", "503", "504")
 UNSENT_BYTES_MAX = 6 << 20  # that the kernel may have accepted, and not sent yet
 _MD5 = re.compile(r"[A-Za-z0-9+/]{22}==")
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 5.0  # between two checks of a copy
@@ -74,49 +73,46 @@ class AzureObjects(ObstoreObjects):
         self, settings: AzureSettings, copy_silence_s: float = COPY_SILENCE_S, read_timeout_s: float = READ_TIMEOUT_S
     ) -> None:
         permissions = Permissions("", "", 0o700)
-        super().__init__(
-            settings.type_name, settings.place, self._open, permissions, self._open_patiently, self._open_once
-        )
+        super().__init__(settings.type_name, settings.place, self._open, permissions, open_unrepeated=self._open_once)
         self._settings = settings
         self._copy_silence_s = copy_silence_s
         self._read_timeout_s = read_timeout_s
-        # With other credentials only obstore can sign every name.
-        self._sends_checksums = not settings.config.keys().isdisjoint(("account_key", "client_secret"))
         self._has_real_directories: bool | None = None  # not known yet
         self._network = cache(partial(Network.of_environment, settings.config["endpoint"]))
-        self._requests = AzureRequests(settings.container, self._opened, self._network)
-        address = f"{settings.config['endpoint']}/{settings.container}"
-        self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, self._end_copy, address)
-
-    def _open(self) -> Any:
-        return self._opened(self._settings.container)
-
-    def _open_patiently(self, retries: Any = None) -> Any:
-        timeout_s = upload_timeout_s(UPLOADED_BYTES, self._read_timeout_s)
-        return self._opened(self._settings.container, read_timeout_s=timeout_s, retries=retries)
+        send = sender(self._network)
+        self._credentials = credentials_of(settings.config, settings.place, send)
+        self._tokens = self._credentials.tokens
+        self._requests = AzureRequests(settings, self._credentials, send)
+        self._unusual_keys = self._keys = AzureKeys(self._ask, self._list, partial(self._copy_path, overwrite=True))
 
     def _open_once(self) -> Any:
-        return self._open_patiently({"max_retries": 0})
+        return self._open({"max_retries": 0})
 
-    def _opened(self, container: str, path: str = "", read_timeout_s: float | None = None, retries: Any = None) -> Any:
+    def _open(self, retries: Any = None) -> Any:
         from obstore.store import AzureStore
 
-        config: Any = {**self._settings.config, "endpoint": self._settings.config["endpoint"] + path}
+        provider = self._credentials.provider()
+        config: Any = {name: self._settings.config[name] for name in ("account_name", "endpoint")}
         return AzureStore(
-            container,
-            config=config,
-            client_options=self._network().client_options(read_timeout_s or self._read_timeout_s),
+            self._settings.container,
+            config=config | {"skip_signature": provider is None, "use_emulator": False},
+            client_options=self._network().client_options(self._read_timeout_s),
             retry_config=retries,
+            credential_provider=provider,
         )
 
     async def _ask(
         self, method: str, key: str, headers: Mapping[str, str] | None = None, **query: str
     ) -> Mapping[str, str] | None:
+        """Return the headers of the reply; None if there is no such blob."""
         await self.limiter.request()
-        return await self._call(self._requests.ask(await self._store(), method, key, headers, **query), key)
+        try:
+            return await self._call(self._requests.ask(method, key, headers, **query), key)
+        except UfsFileDoesNotExist:
+            return None
 
-    async def _list(self, prefix: str, query: Mapping[str, str]) -> bytes:
-        return await self._call(self._requests.list(await self._store(), query), prefix)
+    async def _list(self, prefix: str, query: Mapping[str, str]) -> Any:
+        return await self._call(self._requests.list(query), prefix)
 
     # --- directories -----------------------------------------------------------------------------------------------
 
@@ -163,25 +159,20 @@ class AzureObjects(ObstoreObjects):
             if not directory:
                 async for page in super().pages("", delimited=True):
                     directory = next(iter(page.prefixes), "").rstrip("/")
-            found = await self._look_at(directory) if directory else None
-            if found is not None:
-                self._has_real_directories = "x-ms-resource-type" in found  # of files, too
+            with contextlib.suppress(UfsAccessDenied):  # as in `_has_marker`
+                if directory and (found := await self._look_at(directory)) is not None:
+                    self._has_real_directories = "x-ms-resource-type" in found  # of files, too
         return bool(self._has_real_directories)
 
     async def _look_at(self, key: str) -> Mapping[str, str] | None:
-        """Return the headers of a blob or real directory; None if there is none, or if only this request is refused.
-
-        That happens to names with special characters where obstore has to sign the address.
-        """
-        try:
-            return await self._ask("HEAD", key)
-        except (ConfigurationError, UfsAccessDenied) as error:
-            log.debug("Whether %s is a folder is unknown: %s", key, error)
-            return None
+        """Return the headers of a blob or real directory; None if there is none."""
+        return await self._ask("HEAD", key)
 
     async def _has_marker(self, directory: str) -> bool:
-        async for _ in self._own_markers(directory):
-            return True
+        """Credentials that may list a directory may lack the right to its own name, which is above their prefix."""
+        with contextlib.suppress(UfsAccessDenied):
+            async for _ in self._own_markers(directory):
+                return True
         return False
 
     async def _own_markers(self, directory: str) -> AsyncIterator[str]:
@@ -190,6 +181,10 @@ class AzureObjects(ObstoreObjects):
             found = await self._look_at(key)
             if found is not None and (key.endswith("/") or _is_marked(found)):
                 yield key
+
+    async def _delete(self, key: str) -> None:
+        """obstore would send a batch, which is a request to the container: a SAS for one directory cannot do that."""
+        await self._ask("DELETE", key)
 
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)
@@ -201,7 +196,7 @@ class AzureObjects(ObstoreObjects):
             if known.content_hash is not None:
                 await self._ask("DELETE", known.key, {"If-Match": f'"{known.content_hash}"'})
                 return None
-        except (AlreadyExists, ConfigurationError, UfsAccessDenied) as error:  # the last two as in _look_at
+        except AlreadyExists as error:
             log.debug("%s is compared before it is deleted: %s", known.key, error)
         return await super()._delete_same(known)
 
@@ -210,15 +205,13 @@ class AzureObjects(ObstoreObjects):
     async def create(
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> UfsWriter:
-        if not self._sends_checksums:
-            return await super().create(key, length_bytes, attributes)
         stored_form, name = metadata_names.as_stored(attributes, self.type_name), f"{self._place.bucket}/{key}"
         return BlobWriter(name, stored_form, partial(self._upload, key), partial(self._look_at, key))
 
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> str | None:
-        if not (data and self._sends_checksums):
+        if not data:
             return await super().put(key, data, condition=condition, attributes=attributes)
         writer = await self.create(key, len(data), attributes)
         try:
@@ -232,7 +225,7 @@ class AzureObjects(ObstoreObjects):
     ) -> Mapping[str, str]:
         wait_s = upload_timeout_s(min(int(headers["Content-Length"]), UNSENT_BYTES_MAX), self._read_timeout_s)
         await self.limiter.request(int(headers["Content-Length"]))
-        return await self._call(self._requests.upload(await self._store(), key, body, headers, query, wait_s), key)
+        return await self._call(self._requests.upload(key, body, headers, query, wait_s), key)
 
     async def checksums(self, key: str) -> UfsChecksums | None:
         found = await self._look_at(key)
@@ -254,19 +247,15 @@ class AzureObjects(ObstoreObjects):
         """Return the index tags of a blob; None if the account has none, or the credentials may not read them."""
         try:
             await self.limiter.request()
-            document = await self._requests.tags(await self._store(), key)
-        except Exception as error:
-            if not isinstance(error, Refused) or code_of(error) in _PASSING:
-                raise await self._explained(error, key) from None
+            return tags_in(await self._call(self._requests.tags(key), key))
+        except (UfsFileDoesNotExist, *REFUSALS) as error:
             log.debug("The tags of %s are unknown: %s", key, error)
             return None
-        return None if document is None else tags_in(document)
 
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:
         document = f'<?xml version="1.0" encoding="utf-8"?><Tags>{tag_set(tags)}</Tags>'.encode()
         await self.limiter.request()
-        if await self._call(self._requests.tags(await self._store(), key, document), key) is None:
-            raise UfsFileDoesNotExist(f"Under storage path {self._place.bucket}/{key} does not exist.")
+        await self._call(self._requests.tags(key, document), key)
 
     # --- copies ----------------------------------------------------------------------------------------------------
 
@@ -289,9 +278,21 @@ class AzureObjects(ObstoreObjects):
 
     async def _begin_copy(self, source: str, target: str, overwrite: bool) -> bool:
         """Return False if the target still waits for another copy."""
+        about = await self._look_at(source)
+        if about is None:
+            raise UfsFileDoesNotExist(f"Under storage path {self._place.bucket}/{source} does not exist.")
+        headers = {"x-ms-copy-source": self._requests.url(source)} | ({} if overwrite else {"If-None-Match": "*"})
+        tier = about.get("x-ms-access-tier")
+        if tier == "Archive":  # a copy would restore it, which takes hours and is billed
+            raise error_of(Cause.ARCHIVED, self._place, f"{self._place.bucket}/{source}")
+        if tier and about.get("x-ms-access-tier-inferred") != "true":
+            headers["x-ms-access-tier"] = tier
         await self.limiter.request()
         try:
-            await obstore.copy_async(await self._store(), source, target, overwrite=overwrite)
+            if self._requests.encryption:  # such blobs need another kind of copy
+                await obstore.copy_async(await self._store(), source, target, overwrite=overwrite)
+            else:
+                await self._requests.ask("PUT", target, headers)
         except Exception as error:
             if code_of(error) == "PendingCopyOperation":
                 return False
@@ -299,7 +300,7 @@ class AzureObjects(ObstoreObjects):
                 code_of(error) == "BlobAlreadyExists"
                 and (await self._look_at(target) or {}).get("x-ms-copy-status") == "pending"
             ):
-                return False  # perhaps the copy of this request, which obstore has repeated
+                return False  # perhaps the copy of this request, which was repeated
             raise await self._explained(error, source) from None
         return True
 
@@ -307,7 +308,7 @@ class AzureObjects(ObstoreObjects):
         """Wait until the target is complete. Raises UfsError: the copy has failed, and is deleted."""
         progress, since_s, pause_s = "", time.monotonic(), PAUSE_MIN_S
         while True:
-            found = await self._state_of_copy(source, target)
+            found = await self._look_at(target) or {"x-ms-copy-status": "aborted"}
             state = found.get("x-ms-copy-status", "success")
             if state == "success":
                 return
@@ -323,17 +324,6 @@ class AzureObjects(ObstoreObjects):
                 )
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
-
-    async def _state_of_copy(self, source: Stored, target: str) -> Mapping[str, str]:
-        """Return the headers that describe a copy."""
-        try:
-            found = await self._ask("HEAD", target)
-        except AlluxioError:
-            # Azure refuses obstore's signature if a name has special characters. The target is empty until the end.
-            there = await self.head(target)
-            is_complete = there is not None and there.length_bytes == source.length_bytes
-            return {"x-ms-copy-status": "success" if is_complete else "pending"}
-        return {"x-ms-copy-status": "aborted"} if found is None else found
 
     async def _drop_copy(self, target: str, copy_id: str) -> None:
         if copy_id:

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 from xml.etree import ElementTree as ET
 
 from pyalluxio.ufs.objects.objects import Page, Stored
-from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
+from pyalluxio.ufs.objects.unusual_keys import UnusualKeys
 
 IS_FOLDER = "hdi_isfolder"  # metadata that Hadoop's driver sets, and the service for real directories
 
@@ -17,29 +17,26 @@ IS_FOLDER = "hdi_isfolder"  # metadata that Hadoop's driver sets, and the servic
 class AzureKeys(UnusualKeys):
     """One container.
 
-    ask       sends a request, like `AzureRequests.ask`
-    list      sends a request for a listing, and returns its body
-    end_copy  waits until a copy is complete
-    address   of the container
+    ask         sends a request, and returns the headers of its reply; None if there is no such blob
+    list_blobs  returns the document of a listing
+    copy        copies a blob, and waits until the copy is complete
     """
 
     def __init__(
         self,
         ask: Callable[..., Awaitable[Mapping[str, str] | None]],
-        list_blobs: Callable[..., Awaitable[bytes]],
-        end_copy: Callable[[Stored, str], Awaitable[None]],
-        address: str,
+        list_blobs: Callable[..., Awaitable[ET.Element]],
+        copy: Callable[[Stored, str], Awaitable[None]],
     ) -> None:
         self._ask = ask
         self._list = list_blobs
-        self._end_copy = end_copy
-        self._address = address
+        self._copy = copy
 
     async def page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
         query = {"restype": "container", "comp": "list", "include": "metadata", "prefix": prefix}
         query |= {"maxresults": str(page_max)} | ({"delimiter": "/"} if delimited else {})
         query |= {"marker": after} if after else {}
-        root = ET.fromstring(await self._list(prefix, query))
+        root = await self._list(prefix, query)
         blobs = [_blob(item) for item in root.iter("Blob")]
         return Page(blobs, [_name(item) for item in root.iter("BlobPrefix")]), root.findtext("NextMarker") or ""
 
@@ -53,8 +50,7 @@ class AzureKeys(UnusualKeys):
         await self._ask("PUT", key, {"x-ms-blob-type": "BlockBlob"})
 
     async def copy(self, source: Stored, target: str) -> None:
-        await self._ask("PUT", target, {"x-ms-copy-source": f"{self._address}/{quoted(source.key)}"})
-        await self._end_copy(source, target)
+        await self._copy(source, target)
 
     async def delete(self, key: str) -> None:
         await self._ask("DELETE", key)

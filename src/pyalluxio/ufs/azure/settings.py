@@ -24,7 +24,7 @@ OAUTH = "fs.azure.account.oauth2.client."
 class AzureSettings:
     """One container.
 
-    config  the options of obstore's AzureStore
+    config  address and credentials from the properties, by the names of obstore's options
     """
 
     type_name: str
@@ -54,10 +54,12 @@ def of_azure(uri: str, conf: Configuration) -> AzureSettings:
         config["account_key"] = account_key
     else:
         config |= _application(conf)
+    of_environment = f"{key}, or variables such as AZURE_STORAGE_ACCOUNT_KEY and AZURE_STORAGE_SAS_TOKEN"
+    keys = key if account_key else f"{OAUTH}id and .secret" if "client_secret" in config else of_environment
     return AzureSettings(
         "abfs" if scheme.startswith("abfs") else "wasb",
         container,
-        Place("Azure", container, host, key if account_key else f"AZURE_STORAGE_ACCOUNT_KEY or {key}", "the address"),
+        Place("Azure", container, host, keys, "the address"),
         config,
     )
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from http import HTTPStatus
+import logging
+from collections.abc import Callable
+from functools import cache
 from typing import Any
 from urllib.parse import unquote, urlsplit
+from xml.etree import ElementTree as ET
 
+from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
 
 RETRIES = 3
 CONNECTIONS_MAX = 32  # that are kept open
-_BUSY = (HTTPStatus.INTERNAL_SERVER_ERROR, HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE)
 
 
 class Refused(Exception):
@@ -33,13 +36,38 @@ class Connections:
         return self._pools[self._network.proxy_for(url)].request(method, url, **options)
 
 
+def sender(network: Callable[[], Network]) -> Callable[..., Any]:
+    """Return `Connections.request` for a network that is only read by the first request."""
+    connections = cache(lambda: Connections(network()))
+    return lambda method, url, **options: connections().request(method, url, **options)
+
+
+def document_in(reply: Any, name: str) -> ET.Element:
+    """Return the XML of a reply, without namespaces.
+
+    Raises:   ParseError: its root has another name. A load balancer's page must not count as an empty listing.
+    """
+    root = ET.fromstring(reply.data)
+    for element in root.iter():
+        element.tag = element.tag.rpartition("}")[2]
+    if root.tag != name:
+        raise ET.ParseError(f"a document <{root.tag}>")
+    return root
+
+
 def _pool(network: Network, proxy: str | None) -> Any:
     import urllib3
 
+    logging.getLogger("urllib3").setLevel(logging.ERROR)  # it logs the URL of each retry, which may have a SAS
     options: dict[str, Any] = {
         "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S),
         "retries": urllib3.Retry(
-            RETRIES, status_forcelist=_BUSY, allowed_methods=None, backoff_factor=0.5, raise_on_status=False
+            RETRIES,
+            status_forcelist=REPEATED_STATUSES,
+            allowed_methods=None,
+            backoff_factor=0.5,
+            raise_on_status=False,
+            respect_retry_after_header=False,
         ),
         "maxsize": CONNECTIONS_MAX,
         "ca_certs": network.authorities_file(),

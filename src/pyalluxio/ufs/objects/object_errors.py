@@ -197,7 +197,15 @@ def translated(error: BaseException, place: Place, what: str, permission: str = 
     for own in (UfsError, StorageMisconfigured):
         if provider and provider[1] == own.__name__:
             return own(provider[2])
-    failure = _taken_apart(error)
+    return _worded(_taken_apart(error), place, what, permission)
+
+
+def error_of(cause: Cause, place: Place, what: str) -> AlluxioError:
+    """Return the error for a request that is not sent, since its answer is known."""
+    return _worded(_Failure(cause=cause), place, what)
+
+
+def _worded(failure: _Failure, place: Place, what: str, permission: str = "") -> AlluxioError:
     kind, sentence = _SENTENCES[failure.cause or cause_of(place.service, failure.code, failure.status)]
     name, message = failure.code or failure.status, without_secrets(failure.message)
     return kind(

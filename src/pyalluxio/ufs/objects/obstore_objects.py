@@ -37,6 +37,7 @@ from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import Place, listed, translated
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored
+from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
@@ -94,11 +95,14 @@ class ObstoreObjects(Objects):
         self._open_unrepeated = open_unrepeated
         self._other_stores: dict[Callable[[], Any], asyncio.Future[Any]] = {}
         self._unusual_keys: UnusualKeys | None = None
+        self._tokens: Tokens | None = None
         self._md5_check = Md5Check(place.bucket)
         self.hedged = hedged_requests.HedgedRequests(lambda length_bytes: self.limiter.request(length_bytes))
 
     async def _store(self) -> Any:
         """Return obstore's store, opened at first use: that reads certificates, and may request credentials."""
+        if self._tokens is not None:
+            await self._tokens.prepare()
         if self._opening is None:
             self._opening = asyncio.ensure_future(asyncio.to_thread(self._open_store))
         try:
@@ -114,6 +118,8 @@ class ObstoreObjects(Objects):
     async def _other_store(self, open_store: Callable[[], Any] | None) -> Any:
         if open_store is None:
             return await self._store()
+        if self._tokens is not None:
+            await self._tokens.prepare()
         if open_store not in self._other_stores:
             self._other_stores[open_store] = asyncio.ensure_future(asyncio.to_thread(open_store))
         try:
