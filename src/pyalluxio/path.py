@@ -20,6 +20,9 @@ SEPARATOR = "/"
 # What HDFS allows. Work on a path grows with its length times its parts, and one request must not keep a master busy.
 CHARACTERS_MAX = 8_000
 PARTS_MAX = 1_000
+# The modes of 2.9 have nine bits, so the sticky bit of a directory is this extended attribute.
+STICKY = "fuse.sticky"
+STICKY_XATTR = {STICKY: b"1"}
 
 _NOT_IN_NAMES = {"?": 'a path ends before a "?"', "\\": 'a "\\" separates folders as "/" does'}
 _SCHEME = re.compile(r"^([A-Za-z][A-Za-z0-9+.-]*):(?=/|$)")

@@ -12,6 +12,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from pyalluxio.ids import sequence_number
+from pyalluxio.path import STICKY
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
 
@@ -121,6 +122,11 @@ class FileInfo(NamedTuple):
     def is_direct(self) -> bool:
         """Whether the client has this status from the under storage, since no master answered; its ids are made up."""
         return self.file_id < -1
+
+    @property
+    def is_sticky(self) -> bool:
+        """Whether it is a directory in which users may delete, rename and replace only what they own."""
+        return self.is_directory and STICKY in self.xattr
 
     @property
     def has_extended_acl(self) -> bool:

@@ -8,6 +8,7 @@ FileSystemOptionsUtils; `alluxio.user.file.*` properties.
 from __future__ import annotations
 
 import os
+import stat
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -16,6 +17,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.errors import InvalidArgument
+from pyalluxio.path import STICKY_XATTR
 from pyalluxio.wire.gen import common_pb2, journal_file_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
@@ -161,6 +163,15 @@ def for_change(defaults: Defaults) -> Any:
     return common(defaults, with_id=defaults.with_operation_ids)
 
 
+def _set_mode(options: Any, mode: int | None, umask: int, default_mode: int) -> None:
+    """Set the mode of a new path, and what our masters need to let a replaced file or a default ACL decide instead."""
+    options.mode.CopyFrom(pmode(_or(mode, default_mode) & ~umask))
+    if mode is None:
+        options.hasDefaultMode = True
+    elif mode & umask:
+        options.unmaskedMode.CopyFrom(pmode(mode))
+
+
 def create_file(
     defaults: Defaults,
     *,
@@ -177,6 +188,8 @@ def create_file(
     xattr: Mapping[str, bytes] | None = None,
     hidden: bool = False,
     if_file_id: int | None = None,
+    umask: int = 0,
+    default_mode: int | None = None,
 ) -> Any:
     """Return the options of CreateFile.
 
@@ -186,7 +199,6 @@ def create_file(
     """
     options = pb.CreateFilePOptions(
         blockSizeBytes=_or(block_size_bytes, defaults.block_size_bytes),
-        mode=pmode(_or(mode, defaults.file_mode)),
         recursive=recursive,
         replicationDurable=_or(replication_durable, defaults.replication_durable),
         replicationMin=_or(replication_min, defaults.replication_min),
@@ -196,6 +208,7 @@ def create_file(
         persistenceWaitTime=defaults.persistence_wait_ms,
         commonOptions=common(defaults, ttl_ms=ttl_ms, ttl_action=ttl_action, with_id=defaults.with_operation_ids),
     )
+    _set_mode(options, mode, umask, _or(default_mode, defaults.file_mode))
     if if_file_id is not None:
         options.ifFileId = if_file_id
     elif overwrite:
@@ -219,16 +232,19 @@ def create_directory(
     ttl_action: str | None = None,
     xattr: Mapping[str, bytes] | None = None,
     sync_interval_ms: int | None = None,
+    umask: int = 0,
 ) -> Any:
     """Return the options of CreateDirectory; `xattr` as for `create_file`."""
     word = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
     options = pb.CreateDirectoryPOptions(
         allowExists=allow_exists,
         recursive=recursive,
-        mode=pmode(_or(mode, defaults.directory_mode)),
         writeType=word,
         commonOptions=common(defaults, ttl_ms=ttl_ms, ttl_action=ttl_action, with_id=defaults.with_operation_ids),
     )
+    _set_mode(options, mode, umask, defaults.directory_mode)
+    if mode is not None and mode & stat.S_ISVTX:
+        xattr = {**(xattr or {}), **STICKY_XATTR}
     if sync_interval_ms is not None:
         options.commonOptions.syncIntervalMs = sync_interval_ms
     if xattr:
@@ -411,6 +427,7 @@ def set_attribute(
     )
     if mode is not None:
         options.mode.CopyFrom(pmode(mode))
+        options.sticky = bool(mode & stat.S_ISVTX)
     if owner is not None:
         options.owner = owner
     if group is not None:

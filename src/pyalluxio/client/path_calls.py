@@ -70,6 +70,8 @@ class _InternalOptions(NamedTuple):
     renamed   see `WriteOptions.is_renamed`
     linked    the content will come from `link`; needs `length_bytes`
     deferred  the caller is `write_whole`, which can start over, so a small file may be created only by `close`
+    umask     as for `create_directory`
+    default_mode  without `mode`, that of the file to be replaced: masters before 0.4 do not keep it by themselves
     """
 
     avoid: Collection[WorkerAddress] = ()
@@ -77,6 +79,8 @@ class _InternalOptions(NamedTuple):
     linked: bool = False
     deferred: bool = False
     renamed: bool = False
+    umask: int = 0
+    default_mode: int | None = None
 
     @classmethod
     def of(cls, keywords: Mapping[str, Any]) -> _InternalOptions:
@@ -402,8 +406,13 @@ class PathCalls:
         ttl_action: str | None = None,
         xattr: Mapping[str, bytes] | None = None,
         sync_interval_ms: int | None = None,
+        umask: int = 0,
     ) -> None:
-        """Create a directory, with `recursive` also its parents. If it exists: AlreadyExists unless `allow_exists`."""
+        """Create a directory, with `recursive` also its parents. If it exists: AlreadyExists unless `allow_exists`.
+
+        mode   may have the sticky bit, as in 0o1777
+        umask  bits to take out of `mode`, unless the parent has a default ACL
+        """
         path = self._new_path(path)
         if allow_exists and path == paths.ROOT:
             return  # masters refuse it all the same
@@ -417,6 +426,7 @@ class PathCalls:
             ttl_action=ttl_action,
             xattr=xattr,
             sync_interval_ms=sync_interval_ms,
+            umask=umask,
         )
         async with self._naming_files_on_the_way(path):
             await self._master.create_directory(path, wanted)
@@ -693,7 +703,8 @@ class PathCalls:
 
         write_type:  MUST_CACHE, CACHE_THROUGH, THROUGH, ASYNC_THROUGH (default), TRY_CACHE.
         policy:      chooses the worker for each block, instead of the configured policy.
-        overwrite:   an existing file stays readable until the new one is complete.
+        overwrite:   an existing file stays readable until the new one is complete. Without `mode`, the new one keeps
+                     its owner, group, mode and ACL.
         length_bytes:  exactly so many will be written; a small file then needs two commits fewer.
         expected_bytes:  about so many will be written. With this or `length_bytes`, an ASYNC_THROUGH file that is
                      larger than the cache of all workers is written as THROUGH, and evicts nothing.
@@ -705,7 +716,7 @@ class PathCalls:
         from pyalluxio.client.write.attempt import WriteOptions
         from pyalluxio.client.write.file_writer import AsyncFileWriter
 
-        avoid, hidden, linked, deferred, renamed = _InternalOptions.of(internal)
+        avoid, hidden, linked, deferred, renamed, umask, default_mode = _InternalOptions.of(internal)
         path = self._new_path(path)
         defaults = self._defaults_at(path)
         kind = defaults.write_type if write_type is None else one_of(write_type, WRITE_TYPES, "Write type")
@@ -732,6 +743,8 @@ class PathCalls:
             replication_max=replication_max,
             xattr=xattr,
             hidden=hidden,
+            umask=umask,
+            default_mode=default_mode,
         )
         if length_bytes is not None:
             wanted.lengthBytes = length_bytes

@@ -142,21 +142,24 @@ class Requests:
         return protocol.missing_entry(self._tree.options.negative_timeout) if node is None else self._entry(node)
 
     async def _create(self, request: Request) -> bytes:
-        flags, mode = protocol.CREATE_IN.unpack_from(request.body)
+        flags, mode, umask = protocol.CREATE_IN.unpack_from(request.body)
         name = new_name(*names(request.body[protocol.CREATE_IN.size :], 1))
-        node, handle_id = await self._names.create(self._nodes[request.node_id], name, flags, mode, request)
+        node, handle_id = await self._names.create(self._nodes[request.node_id], name, flags, mode, request, umask)
         return self._entry(node) + self._opened(handle_id, is_written=True)
 
     async def _mkdir(self, request: Request) -> bytes:
-        (mode,), name = WORD.unpack_from(request.body), new_name(*names(request.body[WORD.size :], 1))
-        return self._entry(await self._names.make_directory(self._nodes[request.node_id], name, mode, request))
+        mode, umask = protocol.MKDIR_IN.unpack_from(request.body)
+        name = new_name(*names(request.body[protocol.MKDIR_IN.size :], 1))
+        return self._entry(await self._names.make_directory(self._nodes[request.node_id], name, mode, request, umask))
 
     async def _mknod(self, request: Request) -> bytes:
-        (mode,) = protocol.MKNOD_IN.unpack_from(request.body)
+        mode, umask = protocol.MKNOD_IN.unpack_from(request.body)
         if not stat.S_ISREG(mode):
             raise Refused(errno.EPERM, "The cluster has no devices, pipes or sockets.")
         name = new_name(*names(request.body[protocol.MKNOD_IN.size :], 1))
-        return self._entry(await self._names.make_file(self._nodes[request.node_id], name, mode & 0o777, request))
+        return self._entry(
+            await self._names.make_file(self._nodes[request.node_id], name, mode & 0o777, request, umask=umask)
+        )
 
     async def _symlink(self, request: Request) -> bytes:
         name, target = names(request.body, 2)

@@ -68,11 +68,11 @@ def of_status(ufs_type: str, status: UfsStatus, content_hash: str | None = None)
     content = None if status.is_directory else (content_hash or status.content_hash)
     return Fingerprint(
         is_directory=status.is_directory,
-        ufs=_safe(ufs_type),
-        owner=_safe(status.owner),
-        group=_safe(status.group),
-        mode=_safe(str(status.mode)),
-        content_hash=None if content is None else _safe(content),
+        ufs=escaped(ufs_type),
+        owner=escaped(status.owner),
+        group=escaped(status.group),
+        mode=escaped(str(status.mode)),
+        content_hash=None if content is None else escaped(content),
     )
 
 
@@ -80,7 +80,7 @@ def text_of(ufs_type: str, status: UfsStatus, content_hash: str | None = None) -
     """Return the text of `of_status`; a sync of a large bucket needs a million of them, which have the same owner."""
     text = _beginning(status.is_directory, ufs_type, status.owner, status.group, status.mode)
     content = None if status.is_directory else (content_hash or status.content_hash)
-    return text if content is None else f"{text}CONTENT_HASH|{_safe(content)} "
+    return text if content is None else f"{text}CONTENT_HASH|{escaped(content)} "
 
 
 @lru_cache(maxsize=4096)
@@ -119,8 +119,9 @@ def is_same_content(text: str, other_text: str) -> bool:
 
 def written_hash(content_hash: str) -> str:
     """Return a store's content hash as written in a fingerprint."""
-    return _safe(content_hash)
+    return escaped(content_hash)
 
 
-def _safe(value: str) -> str:
+def escaped(value: str) -> str:
+    """Return a value as a fingerprint has it."""
     return _UNSAFE.sub("_", value) or _EMPTY

@@ -20,6 +20,16 @@ _BLOCKS_FOLDER = ".alluxio_ufs_blocks.alluxio.0x1D91AC0E01AB0165.tmp"
 
 # The content, or the temporary file of a store that needs one.
 _NAME = re.compile(r"(\d+)\.alluxio\.0x([0-9A-F]{16})\.tmp(\.alluxio\.0x[0-9A-F]{16}\.tmp)?")
+_MARK = r"\.alluxio\.0x[0-9A-F]{16}\.tmp"
+_RESERVED = re.compile(rf"(^|/)\.alluxio_(ufs_persistence|(ufs_blocks|rename){_MARK})(/|$)|{_MARK}/")
+
+
+def is_reserved(path: str) -> bool:
+    """Return whether a path or a name is the cluster's alone: no client may create it, and it is never loaded.
+
+    That includes everything in a folder with a temporary name. Files with such names are those of clients.
+    """
+    return ".alluxio" in path and _RESERVED.search(path) is not None
 
 
 def persist_path(mount_uri: str, cluster_id: str, file_id: int) -> str:

@@ -419,7 +419,11 @@ async def processes(cluster: Cluster, path: str) -> AsyncIterator[tuple[AsyncFil
         (Op.RENAME, NUMBER.pack(ROOT_ID) + b"file\0new\0", {"directory", "new"}),
         (Op.RENAME, NUMBER.pack(ROOT_ID) + b"directory\0new\0", {"file", "new"}),
         (Op.MKDIR, WORD.pack(0o755) + b"new\0", {"directory", "file", "new"}),
-        (Op.CREATE, protocol.CREATE_IN.pack(os.O_WRONLY | os.O_EXCL, 0o644) + b"new\0", {"directory", "file", "new"}),
+        (
+            Op.CREATE,
+            protocol.CREATE_IN.pack(os.O_WRONLY | os.O_EXCL, 0o644, 0) + b"new\0",
+            {"directory", "file", "new"},
+        ),
     ],
     ids=["unlink", "rmdir", "rename", "rename-directory", "mkdir", "create"],
 )

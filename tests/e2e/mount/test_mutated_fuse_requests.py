@@ -50,7 +50,7 @@ def request(op: Op, node_id: int, *body: bytes, request_id: int = REQUEST_ID) ->
 
 PREPARATION = [
     request(Op.INIT, 0, protocol.INIT_IN.pack(protocol.MAJOR, protocol.MINOR, 1 << 17, (1 << 32) - 1)),
-    request(Op.CREATE, ROOT, protocol.CREATE_IN.pack(os.O_RDWR, 0o644), b"f\0"),
+    request(Op.CREATE, ROOT, protocol.CREATE_IN.pack(os.O_RDWR, 0o644, 0), b"f\0"),
     request(Op.MKDIR, ROOT, WORD.pack(0o755), b"d\0"),
     request(Op.SYMLINK, ROOT, b"link\0f\0"),
     request(Op.WRITE, FILE, protocol.WRITE_IN.pack(WRITER, 0, 7, 0, os.O_RDWR), b"content"),
@@ -68,7 +68,7 @@ SAMPLES = [
     request(Op.SETATTR, FILE, protocol.SETATTR_IN.pack(protocol.SET_SIZE, 3, 0, 0, 0, 0, 0)),
     request(Op.SETATTR, DIRECTORY, protocol.SETATTR_IN.pack(0b100111, 0, 5, 5, 0o1700, 1, 2)),
     request(Op.READLINK, LINK),
-    request(Op.MKNOD, DIRECTORY, protocol.MKNOD_IN.pack(stat.S_IFREG | 0o644), b"node\0"),
+    request(Op.MKNOD, DIRECTORY, protocol.MKNOD_IN.pack(stat.S_IFREG | 0o644, 0), b"node\0"),
     request(Op.UNLINK, ROOT, b"f\0"),
     request(Op.RMDIR, ROOT, b"d\0"),
     request(Op.RENAME, ROOT, NUMBER.pack(DIRECTORY), b"f\0g\0"),

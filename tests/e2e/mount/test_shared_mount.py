@@ -72,6 +72,58 @@ def test_what_one_user_has_cached_stays_private(shared: Shared) -> None:
     assert shared.run(BOB, "cat own") == "secret\n"
 
 
+def _acl(shared: Shared, name: str) -> set[str]:
+    return set(map(str, shared.root.get_status(f"/all/{name}").acl))
+
+
+def test_two_accounts_share_a_volume_by_a_default_acl(shared: Shared) -> None:
+    """The folder is made like a volume of the CSI driver. As on Linux, its default ACL takes the place of the umask."""
+    shared.root.create_directory("/all/volume", mode=0o700)
+    entries = [f"{kind}user:{user}:rwx" for kind in ("", "default:") for user in (ANN, BOB)]
+    shared.root.set_acl("/all/volume", "MODIFY", entries)
+    shared.run(ANN, "umask 022; cd volume; mkdir d; echo 1 > d/f; echo 2 > d/f; echo 3 >> d/f; ln d/f d/link")
+    shared.run(BOB, "umask 077; cd volume; echo 4 >> d/f; mkdir d/e; echo 5 > d/e/g")
+    assert shared.run(ANN, "cd volume; cat d/f d/e/g").split() == ["2", "3", "4", "5"]
+    common = {"group::---", "other::---", f"user:{ANN}:rwx", f"user:{BOB}:rwx"}
+    assert _acl(shared, "volume/d") == {*common, "user::rwx", "mask::rwx"}
+    assert _acl(shared, "volume/d/f") == _acl(shared, "volume/d/link") == {*common, "user::rw-", "mask::rw-"}
+    assert shared.root.get_status("/all/volume/d/f").owner == ANN
+    shared.run(ANN, "chmod 600 volume/d/f; echo secret > volume/d/f")
+    assert "Permission denied" in shared.run(BOB, "cat volume/d/f", code=1)
+    shared.run(ANN, "chmod 640 volume/d/f")
+    assert _acl(shared, "volume/d/f") == {*common, "user::rw-", "mask::r--"}
+
+
+def test_the_umask_applies_without_a_default_acl(shared: Shared) -> None:
+    """The kernel leaves that to the mount."""
+    shared.run(ANN, "umask 027; mkdir masked; echo 1 > masked/f")
+    assert [shared.root.get_status(path).mode for path in ("/all/masked", "/all/masked/f")] == [0o750, 0o640]
+
+
+def test_a_sticky_bit_of_a_mount_binds_other_clients(shared: Shared) -> None:
+    shared.run(ANN, "umask 0; mkdir tmp; chmod 1777 tmp; echo 1 > tmp/f")
+    with shared.site.file_system(BOB) as fs:
+        with pytest.raises(PermissionDenied, match="sticky bit"):
+            fs.delete("/all/tmp/f")
+        shared.run(ANN, "chmod 777 tmp")
+        fs.delete("/all/tmp/f")
+
+
+@pytest.mark.parametrize("write_type", ["MUST_CACHE", "ASYNC_THROUGH", "CACHE_THROUGH", "THROUGH"])
+def test_an_overwrite_by_another_user_keeps_owner_and_acl(shared: Shared, write_type: str) -> None:
+    """The worker, too, has to accept a writer who does not own the new version."""
+    path = f"/all/kept-{write_type}"
+    with shared.site.file_system(ANN) as ann, shared.site.file_system(BOB) as bob:
+        ann.write_bytes(path, b"first", mode=0o600, write_type=write_type)
+        ann.set_acl(path, "MODIFY", [f"user:{BOB}:rw-"])
+        before = ann.get_status(path)
+        bob.write_bytes(path, b"second", overwrite=True, write_type=write_type)
+        with bob.open(path, "wb", write_type=write_type) as file:
+            file.write(bytes(1 << 20))
+        after = ann.get_status(path, sync_interval_ms=0)
+        assert (after.owner, after.acl, ann.read_bytes(path)) == (ANN, before.acl, bytes(1 << 20))
+
+
 def test_a_user_without_a_rule_gets_nothing(shared: Shared) -> None:
     assert "Permission denied" in shared.run(EVE, "ls .", code=2)
     assert RULE in shared.host.log_text()

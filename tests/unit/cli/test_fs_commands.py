@@ -332,7 +332,7 @@ async def test_a_failed_copy_names_the_file_that_was_asked_for(
 
 @pytest.mark.parametrize(
     ("text", "mode"),
-    [("640", 0o640), ("1777", 0o777), ("u=rwx,g=rx", 0o750), ("a=r,u=w", 0o644), ("ug=rw,o=", 0o660)],
+    [("640", 0o640), ("1777", 0o1777), ("2775", 0o775), ("u=rwx,g=rx", 0o750), ("a=r,u=w", 0o644), ("ug=rw,o=", 0o660)],
 )
 def test_modes(text: str, mode: int) -> None:
     """Scripts that prepare /tmp for Hive say 1777."""

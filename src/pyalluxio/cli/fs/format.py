@@ -51,6 +51,8 @@ def permissions(file: FileInfo) -> str:
     for shift in (6, 3, 0):
         bits = file.mode >> shift
         text += ("r" if bits & 4 else "-") + ("w" if bits & 2 else "-") + ("x" if bits & 1 else "-")
+    if file.is_sticky:
+        text = text[:-1] + ("t" if file.mode & 1 else "T")
     return text + ("+" if file.has_extended_acl else "")
 
 

@@ -39,12 +39,12 @@ def chmod(invocation: Invocation, words: tuple[str, ...], recursive: bool) -> in
 
 
 def parse_mode(text: str) -> int:
-    """Return the permission bits of octal digits, or of `u=rwx,g=rx`; further bits, as in 1777, are dropped as in 2.9.
+    """Return the permission bits of octal digits, or of `u=rwx,g=rx`; of further bits, only the sticky one is kept.
 
     Raises:  InvalidArgument: anything else, including `u+x`, which would depend on the current bits.
     """
     if re.fullmatch("[0-7]{1,5}", text):
-        return int(text, 8) & 0o777
+        return int(text, 8) & 0o1777
     mode = 0
     for segment in text.split(","):
         parts = re.fullmatch("([ugoa]+)=([rwx]*)", segment)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import stat
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -23,7 +24,7 @@ from pyalluxio.client.copy.file_copy import (
     open_local,
 )
 from pyalluxio.client.copy.local_names import LOCAL_SCHEME, local_path, refused
-from pyalluxio.errors import AlluxioError, NotFound, raise_all
+from pyalluxio.errors import AlluxioError, NotFound, PermissionDenied, raise_all
 from pyalluxio.portable import cpu_count
 from pyalluxio.ufs.attributes import of_copy
 
@@ -111,7 +112,9 @@ class Copier:
         async with await self.fs.open_file(item.source) as reader:
             source = ClusterFile(reader, self.buffer_bytes, advance)
             xattr = of_copy(reader.version.xattr)
-            await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, xattr=xattr)
+            # With `preserve` it is never more open than its source, and takes nothing from a file that it replaces.
+            mode = 0o600 | item.status.mode if self.preserve and item.status is not None else None
+            await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, xattr=xattr, mode=mode)
         if self.preserve and item.status is not None:
             await copy_permissions(self.fs, item.target, item.status)
 
@@ -133,6 +136,13 @@ async def copy_permissions(fs: PathCalls, path: str, source: FileInfo) -> None:
         # Together they are refused if the masters do not know the owner as a member of the group.
         await fs.set_attribute(path, owner=owner)
         owner = ""
-    await fs.set_attribute(path, owner=owner or None, group=group or None, mode=source.mode)
+    mode = source.mode | (stat.S_ISVTX if source.is_sticky else 0)
+    try:
+        await fs.set_attribute(path, owner=owner or None, group=group or None, mode=mode)
+    except PermissionDenied:
+        if not group or source.has_extended_acl:
+            raise
+        # The caller is not in that group. The one that the path keeps gets no more than other users.
+        await fs.set_attribute(path, mode=mode & (~0o070 | (mode & 0o007) << 3))
     if source.has_extended_acl:
         await fs.set_acl(path, "REPLACE", [*source.acl, *source.default_acl])

@@ -1,9 +1,9 @@
 """What the mount remembers of a file's status, and what it keeps in extended attributes.
 
-The cluster has no symbolic links and no sticky bit, and its clients cannot set a modification time:
+The cluster has no symbolic links, its modes have nine bits, and its clients cannot set a modification time:
 
     fuse.symlink   the target of a link, which saves reading it from the file's content (`links.py`)
-    fuse.sticky    only their owners may delete the entries of this directory; the kernel enforces that
+    fuse.sticky    only their owners may delete the entries of this directory; the master enforces that
     fuse.mtime     nanoseconds since the epoch. For a directory `@` and the master's own time follow: the value is void
                    once that time has changed, which it does with the directory's entries.
 """
@@ -16,13 +16,14 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from pyalluxio.client.acl import bits_of
+from pyalluxio.path import STICKY
 from pyalluxio.ufs import fingerprint
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
 
 SYMLINK = "fuse.symlink"
-STICKY = "fuse.sticky"
 MTIME = "fuse.mtime"
 USER_PREFIX = "user."
 # Of an object (proxy/s3/attributes.py): a new version keeps these, and not the ETag.
@@ -49,6 +50,8 @@ class Attributes(Struct, array_like=True, gc=False):
     ufs_fingerprint: str
     xattr: Mapping[str, bytes]
     is_volatile: bool = False  # the kernel must look the name up at each use
+    # The permissions of the owning group if the ACL has a mask. As on Linux, `mode` then has the mask in their place.
+    group_bits: int | None = None
 
     @classmethod
     def of(cls, status: FileInfo) -> Attributes:
@@ -57,11 +60,12 @@ class Attributes(Struct, array_like=True, gc=False):
         kind = kind_of(status)
         if kind != stat.S_IFLNK:
             xattr.pop(SYMLINK, None)
+        mask = next((bits_of(entry.bits) for entry in status.acl if entry.kind == "mask"), None)
         return cls(
             status.file_id,
             kind,
             len(xattr[SYMLINK]) if kind == stat.S_IFLNK else 0 if status.is_directory else max(0, status.length),
-            status.mode,
+            status.mode if mask is None else status.mode & 0o707 | mask << 3,
             status.owner,
             status.group,
             status.last_access_time_ms,
@@ -70,6 +74,7 @@ class Attributes(Struct, array_like=True, gc=False):
             status.ufs_fingerprint,
             xattr,
             status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
+            None if mask is None else status.mode >> 3 & 7,
         )
 
     @property
@@ -91,6 +96,11 @@ class Attributes(Struct, array_like=True, gc=False):
             return self.kind | 0o777
         return self.kind | self.mode | (stat.S_ISVTX if STICKY in self.xattr else 0)
 
+    @property
+    def mode_without_acl(self) -> int:
+        """`full_mode` with what the owning group may really do in place of the mask."""
+        return self.full_mode if self.group_bits is None else self.full_mode & (~0o070 | self.group_bits << 3)
+
     def set_mode(self, mode: int) -> None:
         """Take the bits of chmod(2) that the mount keeps."""
         self.mode = mode & 0o777
@@ -100,7 +110,7 @@ class Attributes(Struct, array_like=True, gc=False):
 
     def merge(self, before: Attributes, theirs: Attributes) -> None:
         """Take what another client has changed since `before`, unless it was changed here, too; but not the times."""
-        for name in ("mode", "owner", "group"):
+        for name in ("mode", "owner", "group", "group_bits"):
             if getattr(self, name) == getattr(before, name):
                 setattr(self, name, getattr(theirs, name))
         names = {*before.xattr, *theirs.xattr} - {MTIME}

@@ -179,10 +179,12 @@ class Tree:
     def stat(self, node: Node) -> Stat:
         """Return what stat(2) shows for a node."""
         facts = node.attributes
+        # The kernel knows no ACL here, and would grant the whole mask to the owning group.
+        is_kernel_alone = self.options.kernel_checks_permissions and not self.options.impersonate
         return Stat(
             self._shared_inodes.get(node, node.inode),
             facts.size_bytes,
-            self.options.shown_mode(facts.full_mode),
+            self.options.shown_mode(facts.mode_without_acl if is_kernel_alone else facts.full_mode),
             0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
             self.users.id_of(facts.owner),
             self.groups.id_of(facts.group),

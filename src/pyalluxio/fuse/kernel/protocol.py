@@ -69,6 +69,7 @@ class Feature(IntFlag):
     ASYNC_READ = 1 << 0
     ATOMIC_O_TRUNC = 1 << 3  # O_TRUNC arrives with the open, so the old content can stay until the close
     BIG_WRITES = 1 << 5
+    DONT_MASK = 1 << 6  # the umask arrives beside the mode, since it does not apply below a default ACL
     FLOCK_LOCKS = 1 << 10
     READDIRPLUS = 1 << 13
     PARALLEL_DIROPS = 1 << 18
@@ -91,15 +92,16 @@ NOTIFY_PRUNE = 9
 IN_HEADER = Struct("=IIQQIII4x")  # length, operation, request id, node id, uid, gid, thread id
 OUT_HEADER = Struct("=IiQ")  # length, negative errno, request id
 NUMBER = Struct("=Q")  # a handle, a request id, a node id or a count of lookups, depending on the operation
-WORD = Struct("=I4x")  # flags, a mode, a size or a count
+WORD = Struct("=I4x")  # flags, a size or a count
 INIT_IN = Struct("=IIII")  # major, minor, read-ahead, features
 # The same; then background requests, how many of them count as congestion, bytes of a write, clock step, pages,
 # further features, and how many file systems may be stacked below this one
 INIT_OUT = Struct("=IIIIHHIIH2xII24x")
 FORGET_ONE = Struct("=QQ")  # node id, lookups
 SETATTR_IN = Struct("=I12xQ16xq12xI4xI4xII4x")  # fields that are set, size, mtime, its nanoseconds, mode, uid, gid
-CREATE_IN = Struct("=II8x")  # flags, mode
-MKNOD_IN = Struct("=I12x")  # mode
+CREATE_IN = Struct("=III4x")  # flags, mode, umask
+MKDIR_IN = Struct("=II")  # mode, umask
+MKNOD_IN = Struct("=I4xI4x")  # mode, umask
 RENAME2_IN = Struct("=QI4x")  # new parent, flags
 TRANSFER_IN = Struct("=QQI20x")  # of READ and READDIRPLUS: handle, offset, size
 WRITE_IN = Struct("=QQII8xI4x")  # handle, offset, size, flags of the write, flags of the descriptor

@@ -100,12 +100,14 @@ class Names:
             is_opening = None
         return monotonic() > self._created_s + CREATING_S if is_opening is None else is_opening
 
-    async def create(self, parent: Node, name: str, flags: int, mode: int, caller: Request) -> tuple[Node, int]:
+    async def create(
+        self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int = 0
+    ) -> tuple[Node, int]:
         """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
         tree = self._tree
         async with tree.gate.using(parent):
             try:
-                writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777)
+                writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777, umask=umask)
             except AlreadyExists:
                 if flags & os.O_EXCL:
                     raise
@@ -118,23 +120,22 @@ class Names:
                 node.attributes.owner, node.attributes.group = self._names_of(caller)
             return node, handle_id
 
-    async def make_directory(self, parent: Node, name: str, mode: int, caller: Request) -> Node:
+    async def make_directory(self, parent: Node, name: str, mode: int, caller: Request, umask: int = 0) -> Node:
         """Create a directory."""
         async with self._tree.gate.using(parent):
-            await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o777)
-            node = await self._made(parent, name, caller)
-            if mode & stat.S_ISVTX:
-                wanted = copy.copy(node.attributes)
-                wanted.set_mode(mode)
-                await changes.apply(self._tree, self._tree.nodes.path(node), node.attributes, wanted)
-            return node
+            await self._tree.fs.create_directory(self._tree.path_in(parent, name), mode=mode & 0o1777, umask=umask)
+            return await self._made(parent, name, caller)
 
-    async def make_file(self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"") -> Node:
+    async def make_file(
+        self, parent: Node, name: str, mode: int, caller: Request, link_target: bytes = b"", umask: int = 0
+    ) -> Node:
         """Create an empty file, or a symbolic link."""
         xattr = {SYMLINK: link_target, **links.MARKED} if link_target else None
         content = links.content_of(link_target) if link_target else b""
         async with self._tree.gate.using(parent):
-            await self._tree.fs.write_bytes(self._tree.path_in(parent, name), content, mode=mode, xattr=xattr)
+            await self._tree.fs.write_bytes(
+                self._tree.path_in(parent, name), content, mode=mode, xattr=xattr, umask=umask
+            )
             return await self._made(parent, name, caller)
 
     async def link(self, source: Node, parent: Node, name: str, caller: Request) -> Node:
@@ -151,9 +152,11 @@ class Names:
             async with self._files.copying(source, caller.pid) as fill:
                 facts = copy.copy(source.attributes)
                 xattr = {**facts.xattr, MTIME: facts.mtime_value(facts.modified_ns)}
-                wanted: dict[str, Any] = {"mode": facts.mode, "xattr": xattr, "hidden": True}
+                wanted: dict[str, Any] = {"mode": facts.mode_without_acl & 0o777, "xattr": xattr, "hidden": True}
                 writer = await tree.fs.create_file(path, **wanted, length_bytes=facts.size_bytes)
                 await write_whole(tree.fs, writer, fill, **wanted)
+            if facts.group_bits is not None and (original := await tree.status(tree.nodes.last_path(source))):
+                await tree.fs.set_acl(path, "REPLACE", original.acl)
             stored = Attributes.of(await tree.fs.get_status(path))
             with contextlib.suppress(Refused):  # like a new version of another user's file, it belongs to its writer
                 await changes.change_owner(tree, path, stored, facts.owner, facts.group)

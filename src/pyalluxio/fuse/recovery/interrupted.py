@@ -34,7 +34,7 @@ REPEATED_WITHIN_S = 5.0
 _NAME_OFFSETS: dict[int, int] = {
     **dict.fromkeys((Op.LOOKUP, Op.SYMLINK, Op.UNLINK, Op.RMDIR, Op.REMOVEXATTR), 0),
     Op.CREATE: protocol.CREATE_IN.size,
-    Op.MKDIR: protocol.WORD.size,
+    Op.MKDIR: protocol.MKDIR_IN.size,
     Op.MKNOD: protocol.MKNOD_IN.size,
     Op.LINK: NUMBER.size,
     Op.RENAME: NUMBER.size,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import stat
 
+from pyalluxio.client.file_info import mode_bits
 from pyalluxio.errors import PermissionDenied, ReadOnly
 from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
 from pyalluxio.fuse.inodes.tree import Tree
@@ -21,7 +22,11 @@ async def apply(tree: Tree, path: str, stored: Attributes, wanted: Attributes) -
     needs_mode = wanted.mode != stored.mode or (MTIME in values and not stored.mode & stat.S_IWUSR)
     try:
         if values or needs_mode:
-            await fs.set_attribute(path, xattr=values, mode=wanted.mode if needs_mode else None)
+            mode = wanted.mode_without_acl & 0o1777
+            await fs.set_attribute(path, xattr=values, mode=mode if needs_mode else None)
+        if needs_mode and stored.group_bits is not None:  # chmod(2) sets the mask, and leaves the owning group alone
+            entries = [f"group::{mode_bits(stored.group_bits)}", f"mask::{mode_bits(wanted.mode >> 3)}"]
+            await fs.set_acl(path, "MODIFY", entries)
     except PermissionDenied as error:
         if needs_mode and not isinstance(error, ReadOnly):
             raise Refused(errno.EPERM, str(error)) from error

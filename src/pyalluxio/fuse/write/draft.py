@@ -664,7 +664,10 @@ class Draft:
 
     def _wanted(self) -> dict[str, Any]:
         facts = self._node.attributes
-        return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
+        if self._is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None):
+            return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
+        # The master passes on the owner and the ACL, too.
+        return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
 
     async def _check_original(self) -> None:
         """Take over other clients' attributes, and refuse a copy whose original is gone before it is uploaded."""

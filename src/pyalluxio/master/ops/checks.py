@@ -3,6 +3,9 @@
 The limits of a credential come before modes and ACLs, and bind superusers, too. Every check that takes a path applies
 them. A limit covers the whole tree below its path, so an operation that has checked the top of a tree can use `may`
 further down. The folders above a limit only show their status and the way to the limit (`check_listing`).
+
+Reserved paths hold the data of all users. They are neither created nor loaded; if a namespace has one from an earlier
+version, only superusers reach it.
 """
 
 from __future__ import annotations
@@ -14,13 +17,16 @@ from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, FileReplaced, ReadOnly
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import UfsMode
+from pyalluxio.master.ops import stored_permissions
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.state.acl import EXECUTE, NONE, READ, WRITE, format_bits, format_mode, permitted
+from pyalluxio.master.ops.key_folders import BOOKKEEPING
+from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, format_bits, format_mode, permitted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import split_uri
 from pyalluxio.master.state.tx import EDGES, INODES, UFS_MODES
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
 from pyalluxio.wire.auth.groups import belongs
 from pyalluxio.wire.auth.users import NO_TERMS, limited
 
@@ -31,6 +37,11 @@ def is_superuser(context: ReadContext) -> bool:
     if root is not None and root.acl.owner == context.user:
         return True
     return belongs(context.groups, context.settings.supergroup)
+
+
+def has_all_rights(context: ReadContext) -> bool:
+    """Return whether owners, modes and ACLs do not bind the caller; the limits of its credential still do."""
+    return not context.settings.permission_enabled or is_superuser(context)
 
 
 def is_administrator(context: ReadContext) -> bool:
@@ -70,9 +81,104 @@ def check_parent_permission(context: ReadContext, found: Lookup, bits: int) -> N
     Raises:  AccessDenied.
     """
     if found.names:
-        _check_chain(context, found.path, found.inodes[: len(found.names)], bits)
+        above = found.inodes[: len(found.names)]
+        _check_chain(context, found.path, above, bits)
+        if context.settings.is_secure:  # 2.9 changes the names in a folder that the caller cannot enter
+            _check_modes(context, found.path, above, EXECUTE)
     elif context.settings.is_secure:
         _check_chain(context, found.path, found.inodes, bits)
+
+
+def check_new_name(context: ReadContext, found: Lookup) -> None:
+    """Check that a path which is to be created is not one of the cluster's own.
+
+    Raises:  AccessDenied.
+    """
+    if is_reserved(found.path):
+        raise _reserved(found.path)
+    if (CONFLICTS_FOLDER in found.names or BOOKKEEPING in found.names) and not has_all_rights(context):
+        first_new = found.path_of(min(len(found.inodes), len(found.names)))
+        if _is_of_all_users(context, first_new) or _is_conflicts_folder(context, paths.parent(first_new)):
+            raise _reserved(first_new)
+
+
+def _is_of_all_users(context: ReadContext, path: str) -> bool:
+    """Return whether a folder is to hold the conflicts or the S3 uploads of all users, which its owner could take."""
+    return _is_conflicts_folder(context, path) or (context.settings.is_secure and path == f"/{BOOKKEEPING}")
+
+
+def _is_conflicts_folder(context: ReadContext, path: str) -> bool:
+    return paths.name(path) == CONFLICTS_FOLDER and paths.parent(path) in context.mounts.mounts
+
+
+def _reserved(path: str) -> AccessDenied:
+    return AccessDenied(f"{path} is reserved for the cluster's own data. Choose another name.")
+
+
+def check_removal(context: ReadContext, found: Lookup) -> None:
+    """Check that the caller may take a name out of its folder, by deleting, renaming or replacing it.
+
+    Raises:  AccessDenied.
+    """
+    check_parent_permission(context, found, WRITE)
+    if found.inode is None or not found.names:
+        return
+    if refusal := _sticky_refusal(context, found.path, found.inodes[-2], found.inode):
+        raise refusal
+    if _is_of_all_users(context, found.path) and not has_all_rights(context):
+        raise AccessDenied(f"{found.path} holds files of all users: only a superuser may remove it.")
+
+
+def _sticky_refusal(context: ReadContext, path: str, parent: Inode, inode: Inode) -> AccessDenied | None:
+    if not parent.is_sticky or context.user in (parent.owner, inode.owner) or has_all_rights(context):
+        return None
+    if paths.is_temporary(path) and not inode.is_directory and may(context, inode, WRITE):
+        return None  # the next version of a file has the owner of that file, not its writer
+    return denied_by_sticky_bit(context.user, path, inode)
+
+
+def denied_by_sticky_bit(user: str, path: str, inode: Inode) -> AccessDenied:
+    return AccessDenied(
+        f"user={user} may not delete, rename or replace {path}: it belongs to {inode.owner}, and its folder "
+        "has the sticky bit."
+    )
+
+
+def may_empty(context: ReadContext, directory: Inode) -> bool:
+    """Return whether the caller may find and delete the content of a directory. 2.9 never asks that of its owner."""
+    return may(context, directory, ALL) or (not context.settings.is_secure and directory.owner == context.user)
+
+
+def deletion_refusal(
+    context: ReadContext, path: str, inode: Inode, *, is_top: bool, alluxio_only: bool = False
+) -> AccessDenied | None:
+    """Return why the caller may not delete one path of a tree, with everything below it; None if it may.
+
+    is_top        the call names this path, and `check_removal` has passed
+    alluxio_only  the path stays in the under storage
+    """
+    if has_all_rights(context):
+        return None
+    is_secure, parent = context.settings.is_secure, inode_of(context.tx, inode.parent_id)
+    if not (is_top or is_secure or may(context, inode, WRITE)):  # the rule of 2.9; Linux asks only the folder
+        return denied(context.user, WRITE, path, inode)
+    if inode.child_count and not may_empty(context, inode):
+        return denied(context.user, ALL, path, inode)
+    if alluxio_only and inode.owner != context.user:
+        # Without READ, the caller could have it loaded again into a folder of its own, under another default ACL.
+        is_closed = is_secure and not may(context, inode, READ)
+        if is_closed or stored_permissions.are_stricter(inode, parent, context.mounts.mount_of(path), context.user):
+            return AccessDenied(
+                f"user={context.user} may not drop the metadata of {path}, since its permissions would be lost. Its "
+                f"owner {inode.owner} or a superuser may; `fs loadMetadata -F` finds changes of the under storage."
+            )
+    return _sticky_refusal(context, path, parent, inode)
+
+
+def check_deletion(context: ReadContext, path: str, inode: Inode, *, is_top: bool, alluxio_only: bool = False) -> None:
+    """Raise the `deletion_refusal`, if there is one."""
+    if refusal := deletion_refusal(context, path, inode, is_top=is_top, alluxio_only=alluxio_only):
+        raise refusal
 
 
 def check_traversal(context: ReadContext, found: Lookup) -> None:
@@ -180,7 +286,8 @@ def may(context: ReadContext, inode: Inode, bits: int) -> bool:
         return True
     if bits & WRITE and context.terms.is_read_only:
         return False
-    return permitted(inode.acl, context.user, context.groups) & bits == bits or is_superuser(context)
+    is_permitted = permitted(inode.acl, context.user, context.groups) & bits == bits
+    return (is_permitted and not is_reserved(inode.name)) or is_superuser(context)
 
 
 def check_owner(context: ReadContext, found: Lookup) -> None:
@@ -220,6 +327,8 @@ def _check_modes(context: ReadContext, path: str, inodes: list[Inode], bits: int
     user, groups = context.user, context.groups
     if inodes[0].acl.owner == user or belongs(groups, context.settings.supergroup):
         return
+    if is_reserved(path):
+        raise _reserved(path)
     last = len(inodes) - 1
     for depth, inode in enumerate(inodes):
         needed = bits if depth == last else EXECUTE

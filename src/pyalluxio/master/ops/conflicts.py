@@ -16,12 +16,14 @@ from typing import NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
 from pyalluxio.journal.entries import PERSISTED, RenameEntry, UpdateInodeEntry
-from pyalluxio.master.ops import create_path, load_metadata, older_version, persist_done
+from pyalluxio.master.ops import create_path, load_metadata, older_version, persist_done, sync_metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_path import CreateRequest
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
-from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.acl import Acl
+from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import children, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
@@ -85,7 +87,9 @@ def set_aside(context: OpContext, file_id: int, path: str, stored: FoundStatus, 
         remove_inode(context, emptied, path)
     options = LoadOptions(inode.block_size_bytes)
     if load_metadata.problem_of(paths.name(path), stored, options) is None:
-        load_metadata.load_path(context, path, {path: stored}, options)
+        loaded = load_metadata.load_path(context, path, {path: stored}, options)
+        if older_version.is_stored(inode):  # the other program has replaced a file that the cluster knew
+            sync_metadata.inherit_permissions(context, loaded, inode, stored, options)
     return new_path
 
 
@@ -99,8 +103,16 @@ def _owners_folder(context: OpContext, path: str, file: Inode) -> Inode:
         folder = create_path.add_directory(context, folder, paths.parent(path), 0o755, request, {}, None)
     if not found.is_complete:
         folder = create_path.add_directory(context, folder, path, 0o700, request, {}, None)
-        context.emit(UpdateInodeEntry(id=folder.id, owner=file.owner or None, group=file.group or None))
+    top = inode_of(context.tx, folder.parent_id)
+    _reset(context, top, acls.plain(context.user, top.group, 0o755))
+    _reset(context, folder, acls.plain(file.owner or folder.owner, file.group or folder.group, 0o700))
     return folder
+
+
+def _reset(context: OpContext, folder: Inode, acl: Acl) -> None:
+    """Give a folder its permissions: it may have the defaults of its mount, or be one that a user has created."""
+    if folder.acl != acl or folder.ttl_ms != NO_TTL:
+        context.emit(UpdateInodeEntry(id=folder.id, acl=acls.to_entry(acl), ttl=NO_TTL))
 
 
 def unresolved(context: ReadContext) -> Conflicts:

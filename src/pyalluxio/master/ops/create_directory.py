@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from pyalluxio.errors import FileAlreadyExists, Internal
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
-from pyalluxio.master.ops import checks, create_path, key_folders
+from pyalluxio.master.ops import checks, create_path, key_folders, new_permissions
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.create_path import CreateRequest
 from pyalluxio.master.ops.file_info import FileInfo, file_info
@@ -37,7 +37,7 @@ def plan(context: ReadContext, request: CreateDirectoryRequest) -> tuple[UfsStep
     mounts = context.mounts
     resolution = mounts.resolve(request.path)
     owner, group = create_path.creator(context, found.deepest)
-    acl, _ = create_path.inherited_acl(found.deepest, owner, group, request.mode)
+    acl = new_permissions.inherited(found.deepest, owner, group, request.mode, request.unmasked_mode)
     target = MakeDirectory(request.path, resolution.ufs_path, resolution.mount.mount_id, acl.owner, acl.group, acl.mode)
     if len(found.missing) == 1 and found.deepest.direct_children_loaded:
         target = replace(target, is_free=True)

@@ -15,6 +15,7 @@ from pyalluxio.master.ops import (
     get_status,
     hidden_files,
     live_writers,
+    new_permissions,
     older_version,
     pin_quotas,
 )
@@ -24,6 +25,7 @@ from pyalluxio.master.ops.file_info import FileInfo, file_info
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, DeleteFile, UfsResults, UfsStep
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.mount_table import is_local
@@ -49,6 +51,7 @@ class CreateFileRequest(CreateRequest):
     replication_min: int = 0
     replication_max: int = 0
     overwrite: bool = False
+    permissions_of: str = ""  # the path of the file that it replaces, if it is to keep the permissions of that
 
 
 class Content(Struct, frozen=True):
@@ -90,13 +93,19 @@ def beside(
     at_path = replace(request, overwrite=False)
     if context.is_done(request.operation_id):
         return at_path if if_file_id is None and lookup(context.tx, temporary.path).inode is None else temporary
-    existing = lookup(context.tx, request.path).inode
+    found = lookup(context.tx, request.path)
+    checks.check_new_name(context, found)
+    existing = found.inode
     checks.check_file_id(existing, request.path, if_file_id)
     if existing is None:
         return temporary if is_hidden else at_path
     if not request.overwrite:
         raise already_exists(request.path)
-    return request if existing.is_directory else temporary
+    if existing.is_directory:
+        return request
+    new_permissions.check_overwrite(context, found, keeps_permissions=bool(request.permissions_of))
+    # With its mode, the file also stays private if the old one is deleted before this request is carried out.
+    return replace(temporary, mode=existing.mode, unmasked_mode=None) if request.permissions_of else temporary
 
 
 def already_exists(path: str) -> FileAlreadyExists:
@@ -179,6 +188,7 @@ def add(
     """Create the file and return its inode; with `content` it is complete. Raises like `run`."""
     found = check(context, request, 0 if content is None else content.length_bytes)
     create_path.check_results(context, found, request, results)
+    kept_acl = new_permissions.kept(context, request.permissions_of) if request.permissions_of else None
     existing = found.inode
     if existing is not None:
         if older_version.is_stored(existing):
@@ -190,7 +200,7 @@ def add(
         create_path.persist_ancestors(context, found, results)
     create_path.touch_parent(context, found.deepest, request)
     parent = create_path.create_missing_parents(context, found, request, results)
-    return _add_file(context, parent, request, content)
+    return _add_file(context, parent, request, content, kept_acl)
 
 
 def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 0) -> Lookup:
@@ -204,6 +214,7 @@ def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 
             raise FileAlreadyExists(
                 f'Path "{request.path}" already exists and is a directory: it cannot be overwritten.'
             )
+        new_permissions.check_overwrite(context, found, keeps_permissions=bool(request.permissions_of))
     if found.names and request.block_size_bytes < 1:
         raise InvalidArgument(
             f'File "{request.path}" has a block size of {request.block_size_bytes}; the minimum is 1.'
@@ -238,10 +249,12 @@ def check_storable(context: ReadContext, path: str) -> None:
         )
 
 
-def _add_file(context: OpContext, parent: Inode, request: CreateFileRequest, content: Content | None) -> Inode:
+def _add_file(
+    context: OpContext, parent: Inode, request: CreateFileRequest, content: Content | None, kept_acl: Acl | None
+) -> Inode:
     now = context.now_ms
     owner, group = create_path.creator(context, parent)
-    acl, _ = create_path.inherited_acl(parent, owner, group, request.mode)
+    acl = kept_acl or new_permissions.inherited(parent, owner, group, request.mode, request.unmasked_mode)
     inode_id = context.ids.file(context.tx, context.emit) if content is None else content.file_id
     context.emit(
         InodeFileEntry(

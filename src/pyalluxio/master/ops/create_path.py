@@ -17,12 +17,12 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, key_folders, limits
+from pyalluxio.master.ops import checks, key_folders, limits, new_permissions
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StepResult, UfsResults
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state.acl import WRITE, Acl
+from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.tx import INODES
@@ -48,6 +48,7 @@ class CreateRequest(Struct):
     xattr_propagation: XAttrPropagation = XAttrPropagation.NEW_PATHS
     checks_s3_bucket: bool = False
     operation_id: OperationId | None = None
+    unmasked_mode: int | None = None  # see `new_permissions.inherited`
 
 
 def check(context: ReadContext, request: CreateRequest) -> Lookup:
@@ -60,6 +61,7 @@ def check(context: ReadContext, request: CreateRequest) -> Lookup:
     if request.checks_s3_bucket and len(found.names) > 1 and len(found.inodes) < 2:
         raise FileDoesNotExist(f'Bucket "{found.path_of(1)}" does not exist.')
     checks.check_parent_permission(context, found, WRITE)
+    checks.check_new_name(context, found)
     checks.check_writable_mount(context, path)
     if request.write_type.is_through:
         checks.check_ufs_mode(context, path, "Creating a path")
@@ -169,6 +171,10 @@ def creator(context: ReadContext, parent: Inode) -> tuple[str, str]:
 def touch_parent(context: OpContext, parent: Inode, request: CreateRequest) -> None:
     """Update the times of the deepest existing parent, and give it the attributes that new paths get."""
     xattr = request.xattr if request.xattr_propagation is XAttrPropagation.NEW_PATHS else None
+    if xattr:  # they replace those of the parent, whose sticky bit only its owner may change
+        xattr = {name: value for name, value in xattr.items() if name != paths.STICKY}
+        if xattr and parent.is_sticky:
+            xattr |= paths.STICKY_XATTR
     now = context.now_ms
     if now > parent.last_modified_ms or now > parent.last_accessed_ms or xattr:
         context.emit(
@@ -210,14 +216,16 @@ def add_directory(
     now = context.now_ms
     owner, group = creator(context, parent)
     modified = now
+    is_unmasked_parent = context.settings.is_secure and paths.is_below(request.path, path)
+    unmasked_mode = request.unmasked_mode if path == request.path else 0o777 if is_unmasked_parent else None
     if result is not None:
         group = result.group or group
     if result is not None and result.adopted:
         owner = result.owner or owner
-        mode = mode if result.mode is None else result.mode
+        mode, unmasked_mode = mode if result.mode is None else result.mode, None
         modified = now if result.last_modified_ms is None else result.last_modified_ms
         xattr = {**xattr, **(result.xattr or {})}
-    acl, default_acl = inherited_acl(parent, owner, group, mode)
+    acl, default_acl = new_permissions.inherited(parent, owner, group, mode, unmasked_mode), parent.default_acl
     inode_id = context.ids.directory(context.tx, context.emit)
     context.emit(
         InodeDirectoryEntry(
@@ -244,13 +252,6 @@ def add_directory(
     if result is not None and result.fingerprint:
         context.emit(UpdateInodeEntry(id=inode_id, ufs_fingerprint=result.fingerprint))
     return require(context.tx.get(INODES, inode_id), f'Directory "{path}"')
-
-
-def inherited_acl(parent: Inode, owner: str, group: str, mode: int) -> tuple[Acl, Acl | None]:
-    """Return the access and default ACL of a new child; the default one is for directories only."""
-    if parent.default_acl is None:
-        return acls.plain(owner, group, mode), None
-    return acls.inherited(parent.default_acl, owner, group, mode), parent.default_acl
 
 
 def existing_parents(context: ReadContext, path: str) -> tuple[MakeDirectory, ...]:

@@ -50,7 +50,6 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsStep,
 )
 from pyalluxio.master.state import ttl
-from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.effects import DeleteGivenUp
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
@@ -259,12 +258,12 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     if request.alluxio_only and not inode.completed:
         return None  # a complete file may have been persisted meanwhile, which its writer cannot know
     planned = DeletePlan(request.path, _keeps_parent(request, inode, top.inodes[-2]))
-    listed = None if request.unchecked else UfsOutcome(planned.mount_points)
+    listed = None if request.unchecked and may_skip_listing(context) else UfsOutcome(planned.mount_points)
     _add_node(context, planned, request.path, inode, listed)
     walk = TreeWalk(inode, request.path)
     while not walk.is_done:
         for path, found in walk.take(context.tx, PLAN_INODES):
-            if paths.parent(path) in planned.refused or not checks.may(context, found, WRITE):
+            if paths.parent(path) in planned.refused or _refusal(context, request, path, found):
                 planned.refused.add(path)
             _add_node(context, planned, path, found, listed)
         if not walk.is_done:
@@ -274,6 +273,15 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     for path in (request.path, *planned.mount_points):
         checks.check_ufs_mode(context, path, "Deleting")
     return planned
+
+
+def may_skip_listing(context: ReadContext) -> bool:
+    """Return whether `unchecked` may delete what was never loaded, and so has passed no permission check."""
+    return not context.settings.is_secure or checks.has_all_rights(context)
+
+
+def _refusal(context: ReadContext, request: DeleteRequest, path: str, inode: Inode) -> AccessDenied | None:
+    return checks.deletion_refusal(context, path, inode, is_top=False, alluxio_only=request.alluxio_only)
 
 
 def _keeps_parent(request: DeleteRequest, inode: Inode, parent: Inode) -> bool:
@@ -384,10 +392,10 @@ class _Deletion(Struct):
             return ""
         is_gone_there = bool(outcome.deleted) and outcome.covers(path)
         if not is_gone_there and inode.id != self.top.id:
-            if self._is_directory_closed(context, inode.parent_id):
+            if self._is_directory_closed(context, paths.parent(path), inode.parent_id):
                 return ""
-            if not checks.may(context, inode, WRITE):
-                return str(checks.denied(context.user, WRITE, path, inode))
+            if refusal := _refusal(context, self.request, path, inode):
+                return str(refusal)
         if inode.is_directory:
             now = again(context, inode)
             if now is not None and now.child_count:
@@ -401,15 +409,17 @@ class _Deletion(Struct):
             return APPEARED
         return None
 
-    def _is_directory_closed(self, context: OpContext, directory_id: int) -> bool:
+    def _is_directory_closed(self, context: OpContext, path: str, directory_id: int) -> bool:
         """Return whether the caller may not delete a directory below the top, or one above it."""
-        unknown: list[Inode] = []
+        unknown: list[tuple[str, Inode]] = []
         while directory_id != self.top.id and directory_id not in self._is_closed:
-            unknown.append(inode_of(context.tx, directory_id))
-            directory_id = unknown[-1].parent_id
+            directory = inode_of(context.tx, directory_id)
+            unknown.append((path, directory))
+            path, directory_id = paths.parent(path), directory.parent_id
         is_closed = self._is_closed.get(directory_id, False)
-        for directory in reversed(unknown):
-            is_closed = self._is_closed[directory.id] = is_closed or not checks.may(context, directory, WRITE)
+        for at, directory in reversed(unknown):
+            is_closed = is_closed or _refusal(context, self.request, at, directory) is not None
+            self._is_closed[directory.id] = is_closed
         return is_closed
 
     def describe_failures(self) -> str:
@@ -445,7 +455,7 @@ def _delete_later(context: OpContext, inode: Inode, operation_id: OperationId | 
 def _check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
     path = request.path
     found = lookup(context.tx, path)
-    checks.check_parent_permission(context, found, WRITE)
+    checks.check_removal(context, found)
     if not request.alluxio_only:
         checks.check_writable_mount(context, path)
     inode = found.inode
@@ -459,7 +469,7 @@ def _check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]
         raise FailedPrecondition(f'"{path}" was not deleted: another file has replaced it.')
     if inode.child_count and not request.recursive and (name := _living_child(context, inode)):
         text = f"Cannot delete non-empty directory {inode.name or path} because recursive is set to false"
-        if paths.is_temporary(name):
+        if paths.is_temporary(name) and checks.may_empty(context, inode):
             text += (
                 f": {paths.without_mark(paths.join(path, name))} is being written, or its writer died within the last "
                 f"{live_writers.SILENT_MS // 60_000} minutes. Wait, or delete recursively"
@@ -469,6 +479,9 @@ def _check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]
         _check_mounts(context, request)
     if not found.names:
         raise InvalidPath("Cannot delete the root directory")
+    # A writer may give up its version of a file that belongs to another user: temporary names are never loaded.
+    comes_back = request.alluxio_only and not paths.is_temporary(path)
+    checks.check_deletion(context, path, inode, is_top=True, alluxio_only=comes_back)
     return found, inode
 
 

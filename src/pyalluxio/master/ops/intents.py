@@ -38,7 +38,7 @@ from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
 from pyalluxio.master.ops.ufs_steps import ListAll, ProbeMount, ReadFingerprint, UfsStep
 from pyalluxio.master.ops.write_type import WriteType
-from pyalluxio.master.state import intents
+from pyalluxio.master.state import features, intents
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES, INTENTS, ReadTx
 from pyalluxio.wire.auth.users import NO_TERMS, Terms, terms_of, with_terms
@@ -52,6 +52,7 @@ _KINDS: dict[str, type[Any]] = {
     "setAcl": SetAclRequest,
 }
 _OF_FILES = {intents.OLDER_VERSION, intents.PUBLISHED, intents.TARGET, intents.PINNER}
+_WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None}
 _NAMES = {kind: name for name, kind in _KINDS.items()}
 
 
@@ -78,6 +79,9 @@ def changes_storage(step: UfsStep) -> bool:
 def begin(tx: ReadTx, emit: Callable[[Entry], None], intent: Intent, number: int) -> int:
     """Record an intent at the deepest existing inode of its path; return that inode's id."""
     inode = lookup(tx, intent.request.path).deepest
+    if not features.is_on(tx, features.Feature.PERMISSION_OPTIONS):
+        unset = {name: value for name, value in _WITHOUT_PERMISSION_OPTIONS.items() if hasattr(intent.request, name)}
+        intent = replace(intent, request=replace(intent.request, **unset))
     emit(intents.entry_of_begin(inode, number, encode(intent)))
     return inode.id
 

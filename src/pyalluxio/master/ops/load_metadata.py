@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
-from pyalluxio.ids import block_id, container_id
+from pyalluxio.ids import ROOT_INODE_ID, block_id, container_id
 from pyalluxio.journal.entries import (
     PERSISTED,
     BlockInfoEntry,
@@ -27,9 +27,9 @@ from pyalluxio.journal.entries import (
 from pyalluxio.master.ops import pin_quotas
 from pyalluxio.master.ops.checks import may
 from pyalluxio.master.ops.context import OpContext, ReadContext
-from pyalluxio.master.ops.mount import loaded_acl, shared_mode
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
+from pyalluxio.master.ops.stored_permissions import loaded_acl, shared_mode
 from pyalluxio.master.ops.tree_walk import CHUNK_INODES
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import BLOCKS_MAX, NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
@@ -37,6 +37,7 @@ from pyalluxio.master.state.inode_tree import children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri
 from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
 
 FILE_MODE = 0o644
 # Clients cannot name these in a request: the rest of the path would be parsed as a query or as another component.
@@ -62,6 +63,7 @@ class FoundStatus(Struct, frozen=True, gc=False):
     content_hash: str | None = None
     xattr: Mapping[str, bytes] = field(default_factory=dict)
     is_hash_opaque: bool = False  # as in `UfsStatus`
+    is_object: bool = False  # of a bucket: owner, group and mode are the defaults of its mount
 
 
 class LoadOptions(Struct, frozen=True):
@@ -104,6 +106,11 @@ def missing(context: ReadContext, path: str) -> list[Missing]:
     ]
 
 
+def is_internal(path: str) -> bool:
+    """Return whether the storage's file at a path is unfinished work of a cluster, which is never loaded."""
+    return is_reserved(path) or paths.is_temporary(path)
+
+
 def load_path(context: OpContext, path: str, statuses: Mapping[str, FoundStatus], options: LoadOptions) -> Inode:
     """Create inodes for a path and its missing ancestors; return the path's inode.
 
@@ -116,7 +123,7 @@ def load_path(context: OpContext, path: str, statuses: Mapping[str, FoundStatus]
     wanted = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names) + 1)]
     for component in wanted:
         status = statuses.get(component)
-        if status is None:
+        if status is None or is_internal(component):
             raise FileDoesNotExist.at(path)
         problem = problem_of(paths.name(component), status, options)
         if problem is not None:
@@ -137,6 +144,8 @@ def will_be_readable(context: ReadContext, path: str, like: FoundStatus, options
     """
     found, mount = lookup(context.tx, path), context.mounts.mount_of(path)
     if not context.terms.covers(path) or not all(may(context, directory, acls.EXECUTE) for directory in found.inodes):
+        return False
+    if is_internal(path) or CONFLICTS_FOLDER in found.names:
         return False
     inode, names = found.deepest, found.missing
     for count, name in enumerate(names, start=1):
@@ -215,6 +224,10 @@ def _acl_of(
 ) -> tuple[acls.Acl, acls.Acl | None]:
     default_mode = context.settings.directory_mode if is_directory else FILE_MODE
     mode = shared_mode(default_mode if status.mode is None else status.mode, mount)
+    if parent.default_acl is not None and context.settings.is_secure and not status.is_object:
+        superuser = inode_of(context.tx, ROOT_INODE_ID).owner
+        if parent.owner not in (status.owner, superuser):  # its default ACL must not open the files of other users
+            return acls.plain(status.owner, status.group, mode), parent.default_acl
     return loaded_acl(parent, status.owner, status.group, mode, is_directory=is_directory)
 
 
@@ -222,6 +235,8 @@ def _add_directory(
     context: OpContext, parent: Inode, path: str, status: FoundStatus, mount: MountInfo, options: LoadOptions
 ) -> int:
     acl, default_acl = _acl_of(context, parent, status, mount, is_directory=True)
+    if parent.name == CONFLICTS_FOLDER:  # it is named after its owner, and private; see `conflicts`
+        acl, default_acl = acls.plain(paths.name(path), status.group, 0o700), None
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
     inode_id = context.ids.directory(context.tx, context.emit)
     context.emit(

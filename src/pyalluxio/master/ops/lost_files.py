@@ -21,7 +21,6 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup, path_of
@@ -83,7 +82,7 @@ def would_delete_stored_version(
         return False
     if all(map(is_readable, inode.block_ids)):
         return False
-    checks.check_parent_permission(context, found, WRITE)
+    checks.check_removal(context, found)
     if context.may_lack_places:
         raise SafeMode(
             f'No worker is known yet to have "{request.path}", since this master has just begun to lead; try again.'

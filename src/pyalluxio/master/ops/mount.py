@@ -38,6 +38,7 @@ from pyalluxio.journal.entries import (
 from pyalluxio.master.ops import checks, create_path, limits, unmount
 from pyalluxio.master.ops.checks import ufs_root
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
+from pyalluxio.master.ops.stored_permissions import loaded_acl, shared_mode
 from pyalluxio.master.ops.ufs_steps import ProbeMount, StalePlan, StepResult, UfsResults
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import WRITE
@@ -147,6 +148,7 @@ def _check(context: ReadContext, request: MountRequest) -> None:
     path = request.path
     found = lookup(context.tx, path)
     checks.check_parent_permission(context, found, WRITE)
+    checks.check_new_name(context, found)
     old, mounts = _without_old(context, request)
     parent_mount = mounts.mount_of(path) if path != paths.ROOT else None
     if parent_mount is not None and parent_mount.read_only and not context.settings.mounts_in_read_only:
@@ -299,25 +301,6 @@ def _add_directory(
         context.emit(UpdateInodeEntry(id=inode_id, ufs_fingerprint=probed.fingerprint))
 
 
-def shared_mode(mode: int, mount: MountInfo) -> int:
-    """Return the mode of a loaded path: below a shared mount point, all users have the owner's permissions."""
-    return mode | (mode >> 6) & 0o7 if mount.shared else mode
-
-
-def loaded_acl(
-    parent: Inode, owner: str, group: str, mode: int, *, is_directory: bool
-) -> tuple[acls.Acl, acls.Acl | None]:
-    """Return the access and default ACL of a loaded path.
-
-    Source:  tests with 2.9.6 below a default ACL: a file gets its mode, named entries and mask from that; a directory
-             gets named entries and mask from it, and keeps the mode of the storage.
-    """
-    if parent.default_acl is None:
-        return create_path.inherited_acl(parent, owner, group, mode)
-    acl, default_acl = create_path.inherited_acl(parent, owner, group, acls.MODE_MASK)
-    return replace(acl, mode=mode & acls.MODE_MASK) if is_directory else acl, default_acl
-
-
 def plan_update(context: ReadContext, request: MountRequest) -> tuple[ProbeMount, ...]:
     """Check, and return a step that probes the URI with the new options.
 
@@ -358,7 +341,7 @@ def run_update(context: OpContext, request: MountRequest, results: UfsResults) -
 
 def _check_update(context: ReadContext, request: MountRequest) -> MountInfo:
     found = lookup(context.tx, request.path)
-    checks.check_parent_permission(context, found, WRITE)
+    checks.check_removal(context, found)
     mount = unmount.existing(context, request.path)
     synced = unmount.sync_points(context.tx, mount.mount_id)
     if synced:

@@ -7,7 +7,7 @@ from itertools import islice
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileAlreadyExists, FileDoesNotExist, InvalidPath
+from pyalluxio.errors import AccessDenied, FileAlreadyExists, FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import (
     NOT_PERSISTED,
     PERSISTED,
@@ -305,8 +305,9 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
     """Check everything, in the order of the rules; None if there is nothing to do."""
     path, new_path = request.path, request.new_path
     source, target = lookup(context.tx, path), lookup(context.tx, new_path)
-    checks.check_parent_permission(context, source, WRITE)
+    checks.check_removal(context, source)
     checks.check_parent_permission(context, target, WRITE)
+    checks.check_new_name(context, target)
     checks.check_writable_mount(context, path)
     checks.check_writable_mount(context, new_path)
     inode = source.inode
@@ -350,10 +351,30 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
         raise FileAlreadyExists(f'"{path}" cannot be renamed to "{new_path}", which already exists.')
     if replaced is not None and paths.is_below(path, new_path):
         raise InvalidPath(f'"{path}" cannot replace "{new_path}", which contains it.')
+    _check_permissions(context, source, target)
     if older_version.is_stored(inode):
         checks.check_ufs_mode(context, path, "Renaming")
         checks.check_ufs_mode(context, new_path, "Renaming")
     return _Checked(source, target, inode, replaced)
+
+
+def _check_permissions(context: ReadContext, source: Lookup, target: Lookup) -> None:
+    """Check what a rename needs beyond write permission on both folders."""
+    if checks.has_all_rights(context):
+        return
+    if context.settings.is_secure and source.deepest.is_directory and source.names[:-1] != target.names[:-1]:
+        checks.check_permission(context, source, WRITE)  # as on Linux
+    if paths.is_temporary(target.path):
+        checks.check_owner(context, source)  # it would pass for a version that its owner is writing
+    replaced = target.inode
+    if replaced is not None:
+        is_next_version = paths.is_temporary(source.path) and source.deepest.acl == replaced.acl
+        if is_next_version and not replaced.is_directory and checks.may(context, replaced, WRITE):
+            return  # see `new_permissions.check_overwrite`
+        checks.check_removal(context, target)
+        if replaced.child_count and context.settings.is_secure:
+            raise AccessDenied(f'Only a superuser may replace the folder "{target.path}" with its content: delete it.')
+        checks.check_deletion(context, target.path, replaced, is_top=True)
 
 
 def _is_same_upload(inode: Inode, other: Inode) -> bool:

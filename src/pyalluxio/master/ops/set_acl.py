@@ -11,7 +11,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from pyalluxio.errors import FileDoesNotExist, Internal, Unknown
-from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId, SetAclAction, SetAclEntry
+from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId, SetAclAction, SetAclEntry, UpdateInodeEntry
 from pyalluxio.master.ops import checks, limits
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.tree_walk import again, for_each_below
@@ -53,7 +53,7 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
     if request.action in (SetAclAction.MODIFY, SetAclAction.REMOVE) and not request.entries:
         context.remember(request.operation_id, top.id)
         return
-    has_rights = not context.settings.permission_enabled or checks.is_superuser(context)
+    has_rights = checks.has_all_rights(context)
 
     def check_below(context: OpContext, path: str, inode: Inode) -> None:
         if not has_rights:
@@ -99,4 +99,15 @@ def _check_inode(request: SetAclRequest, path: str, inode: Inode) -> None:
 
 
 def _change(context: OpContext, request: SetAclRequest, inode: Inode) -> None:
+    replaces_default = request.action is SetAclAction.REPLACE and any(entry.is_default for entry in request.entries)
+    if replaces_default and context.settings.is_secure:  # 2.9 keeps the named entries that the new list leaves out
+        context.emit(SetAclEntry(id=inode.id, op_time_ms=context.now_ms, action=SetAclAction.REMOVE_DEFAULT))
     context.emit(SetAclEntry(id=inode.id, op_time_ms=context.now_ms, action=request.action, entries=request.entries))
+    if context.settings.is_secure:
+        # A mask counts only beside named entries. Without those, the group must not get what the mask has withheld.
+        acl, _ = acls.changed(inode.acl, inode.default_acl, request.action, request.entries)
+        mask = inode.acl.mask if request.action is SetAclAction.REMOVE_ALL and inode.acl.is_extended else None
+        if any(entry.type is AclEntryType.MASK and not entry.is_default for entry in request.entries):
+            mask = acl.mask
+        if mask is not None and not acl.is_extended:
+            context.emit(UpdateInodeEntry(id=inode.id, mode=acl.mode & (0o707 | mask << 3)))

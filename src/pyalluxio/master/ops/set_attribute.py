@@ -36,13 +36,16 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
+from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.apply import merged_xattr
 from pyalluxio.master.state.inode import NO_REPLICATION_MAX, NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.path import STICKY, STICKY_XATTR
 from pyalluxio.ufs import fingerprint as fingerprints
+from pyalluxio.wire.auth.groups import belongs
 
 
 class SetAttributeRequest(Struct):
@@ -68,6 +71,7 @@ class SetAttributeRequest(Struct):
     xattr_strategy: XAttrStrategy = XAttrStrategy.TRUNCATE
     direct_children_loaded: bool | None = None
     operation_id: OperationId | None = None
+    sticky: bool | None = None  # of directories; only together with `mode`
 
     @property
     def changes_permissions(self) -> bool:
@@ -104,7 +108,7 @@ def plan_in_pages(
         return ()
     found, top = _check_target(context, request)
     steps: list[UfsStep] = []
-    has_rights, is_whole = _has_all_rights(context), _is_checked_below(context, request, top)
+    has_rights, is_whole = checks.has_all_rights(context), _is_checked_below(context, request, top)
 
     def visit(context: ReadContext, path: str, inode: Inode) -> None:
         if _is_pushed(request, inode):
@@ -137,7 +141,7 @@ def run(context: OpContext, request: SetAttributeRequest, results: UfsResults = 
         return
     found, top = _check_target(context, request)
     path = found.path
-    has_rights, is_whole = _has_all_rights(context), _is_checked_below(context, request, top)
+    has_rights, is_whole = checks.has_all_rights(context), _is_checked_below(context, request, top)
     refused: list[tuple[str, StepResult]] = []
     charges, is_charged = Charges(), context.pins.is_on and bool(request.pinned or request.replication_min)
 
@@ -228,6 +232,8 @@ def _check_below(
                 _check_permission(context, request, lookup(context.tx, path))
             elif is_whole:
                 checks.check_permission(context, lookup(context.tx, path), WRITE)
+                if _new_ttl_action(request, lookup(context.tx, request.path).deepest) is TtlAction.DELETE:
+                    checks.check_deletion(context, path, inode, is_top=False)
     if request.recursive:
         _check_inode(request, path, inode)
     else:
@@ -243,7 +249,7 @@ def _new_ttl_action(request: SetAttributeRequest, inode: Inode) -> TtlAction | N
 
 def _is_checked_below(context: ReadContext, request: SetAttributeRequest, top: Inode) -> bool:
     """Return whether the caller needs WRITE on a whole tree, which a pin, a number of copies or a TTL affects."""
-    if not context.settings.is_secure or not top.is_directory or _has_all_rights(context):
+    if not context.settings.is_secure or not top.is_directory or checks.has_all_rights(context):
         return False
     return request.pinned is not None or request.replicates or _new_ttl_action(request, top) is not None
 
@@ -256,14 +262,11 @@ def _check_pushed(
         results.at(path)
 
 
-def _has_all_rights(context: ReadContext) -> bool:
-    return not context.settings.permission_enabled or checks.is_superuser(context)
-
-
 def _check_permission(context: ReadContext, request: SetAttributeRequest, found: Lookup) -> None:
-    if request.owner is not None:
+    # Linux lets an owner name itself, as `chown ann:lab` and `tar` do; 2.9 does not.
+    if request.owner is not None and not (context.settings.is_secure and request.owner == found.deepest.owner):
         checks.check_superuser(context, found.path)
-    if request.group is not None or request.mode is not None:
+    if request.changes_permissions or _xattr_needs_owner(request, found.deepest):
         checks.check_owner(context, found)
     if not request.changes_permissions:
         checks.check_permission(context, found, WRITE)
@@ -271,13 +274,34 @@ def _check_permission(context: ReadContext, request: SetAttributeRequest, found:
         _check_strictly(context, request, found)
 
 
+def _xattr_needs_owner(request: SetAttributeRequest, inode: Inode) -> bool:
+    """Return whether they change a sticky bit, or, as on Linux, are `user.*` attributes of a sticky directory."""
+    if not (request.xattr and inode.is_directory):
+        return False
+    if inode.is_sticky and any(name.startswith("user.") for name in request.xattr):
+        return True
+    return inode.is_sticky != (STICKY in (merged_xattr(inode.xattr, dict(request.xattr), request.xattr_strategy) or ()))
+
+
 def _check_strictly(context: ReadContext, request: SetAttributeRequest, found: Lookup) -> None:
-    """Check the attributes on which the master later acts with its own rights."""
+    """Check a new group, and the attributes on which the master later acts with its own rights."""
     inode = found.deepest
     if request.persisted and inode.persistence_state != PERSISTED:
         checks.check_superuser(context, found.path)  # the file would show whatever the storage has at its path
-    if _new_ttl_action(request, inode) not in (None, TtlAction.FREE):
-        checks.check_parent_permission(context, found, WRITE)
+    is_foreign_group = request.group and request.group != inode.group and not belongs(context.groups, request.group)
+    if is_foreign_group and not checks.has_all_rights(context):
+        raise AccessDenied(f"user={context.user} cannot give {found.path} to {request.group}: it is not in that group.")
+    _check_expiry(context, found, _new_ttl_action(request, inode))
+
+
+def _check_expiry(context: ReadContext, found: Lookup, action: TtlAction | None) -> None:
+    """Check that the caller could now delete what a TTL will."""
+    if action is TtlAction.DELETE_ALLUXIO:
+        checks.check_owner(context, found)  # see `ttl_expire.Due.user`
+    if action not in (None, TtlAction.FREE):
+        checks.check_removal(context, found)
+        if found.names:
+            checks.check_deletion(context, found.path, found.deepest, is_top=True)
 
 
 def _check_values(context: ReadContext, request: SetAttributeRequest) -> None:
@@ -430,6 +454,12 @@ def _change_attributes(
         ufs_fingerprint=fingerprint,
         operation_id=operation_id,
     )
+    if request.mode is not None and inode.acl.is_extended and context.settings.is_secure:
+        # As on Linux, `chmod 600` also locks out named users and groups. 2.9 leaves the mask alone.
+        entry.acl = acls.to_entry(replace(inode.acl, mask=(request.mode >> 3) & acls.ALL))
+    if inode.is_directory and request.sticky not in (None, inode.is_sticky):
+        strategy = XAttrStrategy.UNION_REPLACE if request.sticky else XAttrStrategy.DELETE_KEYS
+        context.emit(UpdateInodeEntry(id=inode.id, xattr=dict(STICKY_XATTR), xattr_update_strategy=strategy))
     if request.ttl_ms is not None and request.ttl_ms != inode.ttl_ms:
         entry.ttl = request.ttl_ms
     if request.ttl_action is not None and request.ttl_action != inode.ttl_action:

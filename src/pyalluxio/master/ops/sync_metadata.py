@@ -13,13 +13,13 @@ from msgspec import Struct
 
 from pyalluxio.ids import NO_PARENT_ID
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, UpdateInodeFileEntry
-from pyalluxio.master.ops import object_attributes, older_version, persist_done, pin_quotas
+from pyalluxio.master.ops import object_attributes, older_version, persist_done, pin_quotas, stored_permissions
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.forget_vanished import Forgotten, forget, is_under_way
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, load_path
-from pyalluxio.master.ops.mount import shared_mode
 from pyalluxio.master.ops.pin_ledger import pinner_of
+from pyalluxio.master.ops.stored_permissions import shared_mode
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup, path_of
@@ -128,7 +128,7 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
     acl = inode.acl
     mode = acl.mode if found.mode is None else shared_mode(found.mode, context.mounts.mount_of(path))
     owner, group = found.owner or acl.owner, found.group or acl.group
-    if keeps_permissions:
+    if keeps_permissions or _permissions_stay(context, inode, path, found):
         owner, group, mode = acl.owner, acl.group, acl.mode
     text = found.fingerprint or inode.ufs_fingerprint
     if (owner, group, mode, text) == (acl.owner, acl.group, acl.mode, inode.ufs_fingerprint):
@@ -158,20 +158,28 @@ def replace_file(context: OpContext, path: str, found: FoundStatus, options: Loa
     if inode is None or inode.is_directory or decide(inode, found).change is not Change.RELOAD:
         return False
     remove_inode(context, inode, path)
-    inherit_permissions(context, load_path(context, path, {path: found}, options), inode, options)
+    inherit_permissions(context, load_path(context, path, {path: found}, options), inode, found, options)
     return True
 
 
-def inherit_permissions(context: OpContext, new: Inode, old: Inode, options: LoadOptions) -> None:
-    """Give a reloaded file the ACL, the pin and the replication of its predecessor, if `options` say so.
+def _permissions_stay(context: ReadContext, inode: Inode, path: str, found: FoundStatus) -> bool:
+    return stored_permissions.stay(inode, found.fingerprint, context.mounts.mount_of(path), is_object=found.is_object)
+
+
+def inherit_permissions(context: OpContext, new: Inode, old: Inode, found: FoundStatus, options: LoadOptions) -> None:
+    """Give a reloaded file the ACL of its predecessor, and if `options` say so, also its pin and replication.
 
     An object has none of these, and its ETag also changes without its content, as by a rename of an older master. The
     TTL is not passed on: it could delete a file that another program has just written.
     """
-    if not options.keeps_permissions or new.is_directory:
+    if new.is_directory:
         return
-    if new.acl != old.acl:
+    if new.acl != old.acl and (
+        options.keeps_permissions or _permissions_stay(context, old, path_of(context.tx, new), found)
+    ):
         context.emit(UpdateInodeEntry(id=new.id, acl=acls.to_entry(old.acl)))
+    if not options.keeps_permissions:
+        return
     if (new.pinned, new.medium_types) != (old.pinned, old.medium_types):
         context.emit(UpdateInodeEntry(id=new.id, pinned=old.pinned, medium_type=old.medium_types))
     least, most = old.replication_min, old.replication_max

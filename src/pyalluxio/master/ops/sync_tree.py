@@ -393,7 +393,8 @@ class _Chunk:
                 sync_metadata.mark_stored(context, path, found)
             case Change.RELOAD if not inode.is_directory:
                 remove_inode(context, inode, path)
-                sync_metadata.inherit_permissions(context, self._load(path, above, parent, found), inode, self._options)
+                loaded = self._load(path, above, parent, found)
+                sync_metadata.inherit_permissions(context, loaded, inode, found, self._options)
                 return
             case Change.CONFLICT:
                 applied.conflicts.append((at, found))

@@ -13,7 +13,16 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import FileAlreadyExists, InvalidArgument
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, XAttrStrategy
-from pyalluxio.master.ops import checks, complete_file, create_file, delete, older_version, rename, write_through
+from pyalluxio.master.ops import (
+    checks,
+    complete_file,
+    create_file,
+    delete,
+    new_permissions,
+    older_version,
+    rename,
+    write_through,
+)
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.rename import RenameRequest
@@ -57,6 +66,7 @@ def begin(context: OpContext, write: TargetWrite) -> Expected:
     is_beside = paths.parent(write.path) == paths.parent(write.target) and paths.is_temporary(write.path)
     if not (is_beside and write.target.startswith(paths.without_mark(write.path))):
         raise InvalidArgument(f'"{write.path}" was not created to become "{write.target}".')
+    new_permissions.check_target(context, write.path, write.target)
     checks.check_writable_mount(context, write.target)
     checks.check_ufs_mode(context, write.target, "Writing")
     replaced = lookup(context.tx, write.target).inode

@@ -12,7 +12,7 @@ from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.free import FreeRequest, FreeResult
 from pyalluxio.master.state import ttl
-from pyalluxio.master.state.inode import NO_TTL
+from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.tx import INODES
@@ -25,9 +25,12 @@ class Due(Struct, frozen=True):
     path: str
     action: TtlAction
     is_directory: bool
+    # Whose rights delete it; None: the master's. In secure mode a folder's owner drops its metadata, since it could
+    # otherwise have the private files that others put there later loaded again with the defaults of the mount.
+    user: str | None = None
 
     def delete_request(self) -> DeleteRequest:
-        """Return how the master's user deletes it; DELETE_ALLUXIO leaves the under storage alone."""
+        """Return how it is deleted; DELETE_ALLUXIO leaves the under storage alone."""
         return DeleteRequest(
             self.path, recursive=self.is_directory, alluxio_only=self.action is TtlAction.DELETE_ALLUXIO
         )
@@ -48,7 +51,7 @@ def due(
         _, inode_id = key
         if inode_id not in skipped:
             inode = inode_of(context.tx, inode_id)
-            found.append(Due(inode_id, path_of(context.tx, inode), inode.ttl_action, inode.is_directory))
+            found.append(_due(context, inode))
     return found, None
 
 
@@ -57,7 +60,13 @@ def due_by_id(context: ReadContext, inode_id: int) -> Due | None:
     inode = context.tx.get(INODES, inode_id)
     if inode is None or not ttl.is_over(inode, context.now_ms):
         return None
-    return Due(inode_id, path_of(context.tx, inode), inode.ttl_action, inode.is_directory)
+    return _due(context, inode)
+
+
+def _due(context: ReadContext, inode: Inode) -> Due:
+    is_owners = context.settings.is_secure and inode.is_directory and inode.ttl_action is TtlAction.DELETE_ALLUXIO
+    user = inode.owner if is_owners and inode.owner else None
+    return Due(inode.id, path_of(context.tx, inode), inode.ttl_action, inode.is_directory, user)
 
 
 def is_due(context: ReadContext, item: Due) -> bool:

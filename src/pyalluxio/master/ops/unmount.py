@@ -19,7 +19,6 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.tree_walk import CHUNK_INODES, TreeWalk
-from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup, path_of
@@ -55,10 +54,13 @@ def check(context: ReadContext, path: str) -> MountInfo:
     Raises:  like `run`.
     """
     found = lookup(context.tx, path)
-    checks.check_parent_permission(context, found, WRITE)
+    checks.check_removal(context, found)
     if found.inode is None:
         raise FileDoesNotExist.at(path)
     mount = existing(context, path)
+    settings = context.settings
+    if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser is not False:
+        checks.check_owner(context, found)  # a superuser has mounted it, and the permissions in it would be lost
     below = context.mounts.below(path)
     if below:
         raise InvalidPath(f'"{path}" cannot be unmounted: {below[0].path} is mounted below it. Unmount that first.')

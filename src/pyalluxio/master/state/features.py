@@ -42,6 +42,8 @@ class Feature(Enum):
     # An older leader would keep the quotas, but not enforce them.
     QUOTAS = (3, "quotas and priorities of users and folders")
     CREDENTIALS = (3, "tokens, and revoked certificates")
+    # An older leader could not read such an intent.
+    PERMISSION_OPTIONS = (4, "an interrupted call keeps the ACL of a replaced file, and its sticky bit and umask")
 
     @property
     def level(self) -> int:

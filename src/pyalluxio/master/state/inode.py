@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.state.acl import Acl
+from pyalluxio.path import STICKY
 
 NO_TTL: Final = -1
 NO_REPLICATION_MAX: Final = -1
@@ -73,6 +74,10 @@ class Inode(Struct, gc=False):
     @property
     def group(self) -> str:
         return self.acl.group
+
+    @property
+    def is_sticky(self) -> bool:
+        return self.is_directory and STICKY in (self.xattr or ())
 
     @property
     def mode(self) -> int:

@@ -14,7 +14,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDirectory, NotFound
+from pyalluxio.errors import AlreadyExists, DirectoryExists, FileReplaced, NotDirectory, NotFound, PermissionDenied
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, folders
@@ -97,7 +97,7 @@ async def write_object(
     is_repeatable: bool,
     **options: Any,
 ) -> None:
-    """Create the request's object, or replace it by one with the same mode.
+    """Create the request's object, or replace it by one with the same permissions.
 
     xattr    those that `fill` sets; a bucket needs them before the first byte
     options  of `create_file`
@@ -110,7 +110,7 @@ async def write_object(
     if not only_new and if_match is None:
         with suppress(NotFound, NotDirectory):
             old = await request.fs.get_status(path, load_metadata_type="NEVER")
-            options["mode"] = None if old.is_directory else old.mode
+            options["default_mode"] = None if old.is_directory else old.mode
     was_filled = False
 
     async def fill_once(writer: AsyncFileWriter) -> None:
@@ -122,11 +122,16 @@ async def write_object(
         for _ in range(ATTEMPTS_MAX):
             if if_match is not None:
                 old = await matching_object(request, if_match)
-                options |= {"if_file_id": old.file_id, "mode": old.mode}
+                options |= {"if_file_id": old.file_id, "default_mode": old.mode}
             try:
                 writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
                 await complete_file(request.fs, writer, fill_once, options, is_repeatable=is_repeatable)
                 return
+            except PermissionDenied:
+                if was_filled or options.get("default_mode") is None or "mode" in options:
+                    raise
+                # In S3 the right to write a folder covers all its keys. With a mode, the file is the caller's own.
+                options["mode"] = options["default_mode"]
             except DirectoryExists:
                 if not await _removed_empty_folder(request, path):
                     raise _is_folder(request) from None

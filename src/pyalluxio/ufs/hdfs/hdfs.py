@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import stat
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 from itertools import islice
@@ -18,6 +19,7 @@ from hdfs_native import Client, FileReader, FileStatus, FileWriter, WriteOptions
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsFileDoesNotExist
 from pyalluxio.fairness.threads import FairThreads
+from pyalluxio.path import STICKY_XATTR
 from pyalluxio.ufs.blocking import to_the_end
 from pyalluxio.ufs.hdfs.errors import translated
 from pyalluxio.ufs.interface import (
@@ -398,6 +400,7 @@ def _status(found: FileStatus) -> UfsStatus:
         mode=found.permission & _MODE_BITS,
         last_modified_ms=found.modification_time,
         content_hash=None if found.isdir else content_hash(found.length, found.modification_time),
+        xattr=STICKY_XATTR if found.isdir and found.permission & stat.S_ISVTX else {},
     )
 
 

@@ -15,6 +15,7 @@ import os
 import stat
 from collections.abc import Iterator
 
+from pyalluxio.path import STICKY_XATTR
 from pyalluxio.ufs.interface import (
     PAGE_ENTRIES,
     Entries,
@@ -227,4 +228,5 @@ def as_status(name: str, found: os.stat_result) -> UfsStatus:
         mode=found.st_mode & owners.MODE_BITS,
         last_modified_ms=modified_ms,
         content_hash=None if is_directory else content_hash(found.st_size, modified_ms),
+        xattr=STICKY_XATTR if is_directory and found.st_mode & stat.S_ISVTX else {},
     )

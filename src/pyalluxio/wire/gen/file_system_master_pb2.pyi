@@ -263,7 +263,7 @@ class CreateDirectoryPResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class CreateDirectoryPOptions(_message.Message):
-    __slots__ = ("recursive", "allowExists", "mode", "writeType", "commonOptions", "xattr", "xattrPropStrat", "checkS3BucketPath")
+    __slots__ = ("recursive", "allowExists", "mode", "writeType", "commonOptions", "xattr", "xattrPropStrat", "checkS3BucketPath", "hasDefaultMode", "unmaskedMode")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -279,6 +279,8 @@ class CreateDirectoryPOptions(_message.Message):
     XATTR_FIELD_NUMBER: _ClassVar[int]
     XATTRPROPSTRAT_FIELD_NUMBER: _ClassVar[int]
     CHECKS3BUCKETPATH_FIELD_NUMBER: _ClassVar[int]
+    HASDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
+    UNMASKEDMODE_FIELD_NUMBER: _ClassVar[int]
     recursive: bool
     allowExists: bool
     mode: _common_pb2.PMode
@@ -287,7 +289,9 @@ class CreateDirectoryPOptions(_message.Message):
     xattr: _containers.ScalarMap[str, bytes]
     xattrPropStrat: XAttrPropagationStrategy
     checkS3BucketPath: bool
-    def __init__(self, recursive: _Optional[bool] = ..., allowExists: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., checkS3BucketPath: _Optional[bool] = ...) -> None: ...
+    hasDefaultMode: bool
+    unmaskedMode: _common_pb2.PMode
+    def __init__(self, recursive: _Optional[bool] = ..., allowExists: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., checkS3BucketPath: _Optional[bool] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ...) -> None: ...
 
 class CreateDirectoryPRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -312,7 +316,7 @@ class CreateFilePResponse(_message.Message):
     def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -342,6 +346,8 @@ class CreateFilePOptions(_message.Message):
     WITHALLBLOCKS_FIELD_NUMBER: _ClassVar[int]
     MAYBEDEFERRED_FIELD_NUMBER: _ClassVar[int]
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
+    HASDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
+    UNMASKEDMODE_FIELD_NUMBER: _ClassVar[int]
     blockSizeBytes: int
     recursive: bool
     mode: _common_pb2.PMode
@@ -364,7 +370,9 @@ class CreateFilePOptions(_message.Message):
     withAllBlocks: bool
     mayBeDeferred: bool
     ifFileId: int
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ...) -> None: ...
+    hasDefaultMode: bool
+    unmaskedMode: _common_pb2.PMode
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -917,7 +925,7 @@ class SetAttributePResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class SetAttributePOptions(_message.Message):
-    __slots__ = ("pinned", "persisted", "owner", "group", "mode", "recursive", "replicationMax", "replicationMin", "commonOptions", "pinnedMedia", "xattr", "xattrUpdateStrategy", "directChildrenLoaded", "writtenFileId", "countsAsSynced")
+    __slots__ = ("pinned", "persisted", "owner", "group", "mode", "recursive", "replicationMax", "replicationMin", "commonOptions", "pinnedMedia", "xattr", "xattrUpdateStrategy", "directChildrenLoaded", "writtenFileId", "countsAsSynced", "sticky")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -940,6 +948,7 @@ class SetAttributePOptions(_message.Message):
     DIRECTCHILDRENLOADED_FIELD_NUMBER: _ClassVar[int]
     WRITTENFILEID_FIELD_NUMBER: _ClassVar[int]
     COUNTSASSYNCED_FIELD_NUMBER: _ClassVar[int]
+    STICKY_FIELD_NUMBER: _ClassVar[int]
     pinned: bool
     persisted: bool
     owner: str
@@ -955,7 +964,8 @@ class SetAttributePOptions(_message.Message):
     directChildrenLoaded: bool
     writtenFileId: int
     countsAsSynced: bool
-    def __init__(self, pinned: _Optional[bool] = ..., persisted: _Optional[bool] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., recursive: _Optional[bool] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., pinnedMedia: _Optional[_Iterable[str]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrUpdateStrategy: _Optional[_Union[_journal_file_pb2.XAttrUpdateStrategy, str]] = ..., directChildrenLoaded: _Optional[bool] = ..., writtenFileId: _Optional[int] = ..., countsAsSynced: _Optional[bool] = ...) -> None: ...
+    sticky: bool
+    def __init__(self, pinned: _Optional[bool] = ..., persisted: _Optional[bool] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., recursive: _Optional[bool] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., pinnedMedia: _Optional[_Iterable[str]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrUpdateStrategy: _Optional[_Union[_journal_file_pb2.XAttrUpdateStrategy, str]] = ..., directChildrenLoaded: _Optional[bool] = ..., writtenFileId: _Optional[int] = ..., countsAsSynced: _Optional[bool] = ..., sticky: _Optional[bool] = ...) -> None: ...
 
 class SetAttributePRequest(_message.Message):
     __slots__ = ("path", "options")

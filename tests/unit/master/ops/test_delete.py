@@ -234,7 +234,7 @@ def test_refusals_cost_no_more_than_deletions(namespace: Namespace, monkeypatch:
                 most, read, chunk_count = max(most, read), 0, chunk_count + 1
                 chunks.send(context)
     monkeypatch.undo()
-    assert asked == count
+    assert asked == count + 1  # each file, and their folder
     assert chunk_count >= 4
     assert most <= 6 * delete.CHUNK_INODES
 

@@ -146,7 +146,7 @@ def test_update_in_a_shared_mount(namespace: Namespace) -> None:
     namespace.directory("/m")
     namespace.emit(AddMountPointEntry("/m", "s3://b/", 5, False, True))
     load(namespace, "/m", file_status("f"))
-    namespace.run(sync_metadata.update, "/m/f", file_status("f", mode=0o600))
+    namespace.run(sync_metadata.update, "/m/f", file_status("f", mode=0o600, fingerprint=CHMODDED))
     assert inode(namespace, "/m/f").mode == 0o606
 
 

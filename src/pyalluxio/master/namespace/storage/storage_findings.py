@@ -83,4 +83,5 @@ def found_status(ufs: Ufs, status: UfsStatus, name: str) -> FoundStatus:
         content_hash=status.content_hash,
         xattr=status.xattr,
         is_hash_opaque=status.is_hash_opaque,
+        is_object=ufs.is_object_store,
     )

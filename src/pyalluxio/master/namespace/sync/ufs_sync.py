@@ -283,7 +283,7 @@ class Metadata:
         statuses: dict[str, FoundStatus] = {}
         deepest = None
         for component in below:
-            status = await self._status(component)
+            status = None if load_metadata.is_internal(component.path) else await self._status(component)
             own = self._master.published.doubted_at(component.path)  # of a file that was deleted or renamed since
             if status is None or Content(status.length_bytes, status.content_hash or "") in own:
                 self.absent.add(component.path, component.mount_id)

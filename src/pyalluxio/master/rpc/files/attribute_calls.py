@@ -82,6 +82,7 @@ class AttributeCalls:
             owner=owner,
             group=group,
             mode=None if mode is None else mode_of(mode),
+            sticky=None if mode is None else given("sticky"),
             owner_groups=self._master.groups.groups(owner) if owner and group else (),
             pinned=given("pinned"),
             pinned_media=tuple(dict.fromkeys(given("pinnedMedia", ()))),

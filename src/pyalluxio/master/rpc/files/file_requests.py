@@ -53,11 +53,19 @@ def xattr_of(options: Any) -> dict[str, bytes]:
     return xattr
 
 
-def create_file_request(message: Any) -> CreateFileRequest:
+def _unmasked_mode(options: Any, full_mode: int, *, is_secure: bool) -> int | None:
+    """Return the mode of a new path before the umask. Outside secure mode a client's own umask stays, as in 2.9."""
+    if options.HasField("unmaskedMode"):
+        return mode_of(options.unmaskedMode)
+    return full_mode if options.hasDefaultMode and is_secure else None
+
+
+def create_file_request(message: Any, *, is_secure: bool = False) -> CreateFileRequest:
     options = message.options
     common = options.commonOptions
+    path, replaces = paths.parse(message.path), options.overwrite or options.HasField("ifFileId")
     return CreateFileRequest(
-        path=paths.parse(message.path),
+        path=path,
         recursive=options.recursive,
         mode=mode_of(options.mode),
         write_type=_write_type(options.writeType),
@@ -72,6 +80,8 @@ def create_file_request(message: Any) -> CreateFileRequest:
         replication_min=options.replicationMin,
         replication_max=options.replicationMax,
         overwrite=options.overwrite,
+        unmasked_mode=_unmasked_mode(options, 0o666, is_secure=is_secure),
+        permissions_of=path if replaces and options.hasDefaultMode else "",
     )
 
 
@@ -88,7 +98,7 @@ def writer_of(options: CreateFilePOptions, if_file_id: int | None) -> Writer:
     )
 
 
-def create_directory_request(message: Any) -> CreateDirectoryRequest:
+def create_directory_request(message: Any, *, is_secure: bool = False) -> CreateDirectoryRequest:
     options = message.options
     common = options.commonOptions
     return CreateDirectoryRequest(
@@ -103,6 +113,7 @@ def create_directory_request(message: Any) -> CreateDirectoryRequest:
         checks_s3_bucket=options.checkS3BucketPath,
         operation_id=operation_id_of(common),
         allow_exists=options.allowExists,
+        unmasked_mode=_unmasked_mode(options, 0o777, is_secure=is_secure),
     )
 
 

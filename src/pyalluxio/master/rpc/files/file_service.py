@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -46,7 +47,7 @@ from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
-from pyalluxio.master.ops.delete import DeleteRequest
+from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.persist.target_writes import TargetWrites
@@ -112,7 +113,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     # --- creating --------------------------------------------------------------------------------------------------
 
     async def create_file(self, request: messages.CreateFilePRequest, call: Call) -> messages.CreateFilePResponse:
-        creation = requests.create_file_request(request)
+        creation = requests.create_file_request(request, is_secure=self._master.settings.is_secure)
         writer = requests.writer_of(request.options, self._condition(call.user, request.options))
         if writer.if_file_id is not None:
             creation.overwrite = True
@@ -123,6 +124,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             is_looked_up = await self._prepare_through(call.user, creation, loading)
         else:
             await self._sync(request, creation.path, creation.write_type)
+            await self._load_permissions(call.user, creation)
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
@@ -141,6 +143,17 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
         return reply
+
+    async def _load_permissions(self, user: str, request: CreateFileRequest) -> None:
+        """Load a file that is to be overwritten in the background, if its storage has an owner and a mode for it."""
+        is_secure = self._master.settings.is_secure
+        if not (request.overwrite and request.write_type.is_async and (request.permissions_of or is_secure)):
+            return
+        with self._master.view(user) as context:
+            if self._master.under_storages.of_mount(context.mounts.mount_of(request.path).mount_id).is_object_store:
+                return
+        with suppress(StorageFailed):  # asynchronous writes go on during an outage
+            await self._metadata.load_path(request.path, Wanted())
 
     def _is_free(self, path: str) -> bool:
         """Return whether the storage lacked a path within its maximum age. A file that appears later is a conflict."""
@@ -269,7 +282,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         return True
 
     async def create_directory(self, request: Any, call: Call) -> Any:
-        wanted = requests.create_directory_request(request)
+        wanted = requests.create_directory_request(request, is_secure=self._master.settings.is_secure)
         await self._sync(request, wanted.path, wanted.write_type)
         await self._metadata.load_before_claim(wanted.path)
         try:
@@ -349,6 +362,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             self._metadata.dropping(wanted.path)
         elif file_id is None:
             await self._sync_deleted(request, wanted)
+            await self._load_unchecked(call.user, wanted)
             await self._keep_stored_version(call.user, wanted)
         left = None if file_id is None else self._targets.left_by(file_id, wanted.path)
         if wanted.is_key:
@@ -380,6 +394,14 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         # The deletion of a folder's key only depends on whether the folder has any content.
         lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
         await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists)
+
+    async def _load_unchecked(self, user: str, deletion: DeleteRequest) -> None:
+        """Load a tree that is to be deleted unchecked, if its caller may only delete what permissions allow."""
+        if deletion.unchecked and deletion.recursive:
+            with self._master.view(user) as context:
+                if may_skip_listing(context):
+                    return
+            await self._metadata.load_children(deletion.path, Wanted(), recursive=True, always=True)
 
     async def _keep_stored_version(self, user: str, request: DeleteRequest) -> None:
         """Revert a LOST file instead of deleting it: the user sees a broken file, not the good version behind it.

@@ -1,0 +1,70 @@
+"""The owner, group, mode and ACL of a path that a client creates. The rules are those of open(2) and mkdir(2).
+
+A new version of a file is a new inode here, but users know an overwrite as a change of the content alone. So unless its
+writer has chosen a mode, it gets the permissions of the file that it replaces.
+"""
+
+from __future__ import annotations
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AccessDenied
+from pyalluxio.master.ops import checks
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state.acl import WRITE, Acl
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import Lookup, lookup
+
+
+def inherited(parent: Inode, owner: str, group: str, mode: int, unmasked_mode: int | None) -> Acl:
+    """Return the access ACL of a new child. A default ACL takes the place of the umask.
+
+    unmasked_mode  the mode before the caller's umask was applied, if it is known
+    """
+    if parent.default_acl is None:
+        return acls.plain(owner, group, mode)
+    return acls.inherited(parent.default_acl, owner, group, mode if unmasked_mode is None else unmasked_mode)
+
+
+def check_overwrite(context: ReadContext, found: Lookup, *, keeps_permissions: bool) -> None:
+    """Check that the caller may replace a file; write permission on its folder is checked like that for any new file.
+
+    Raises:  AccessDenied.
+    """
+    old = found.deepest
+    if keeps_permissions and checks.may(context, old, WRITE):
+        return  # only its content changes, which a sticky folder allows
+    checks.check_removal(context, found)
+    if keeps_permissions and context.settings.is_secure:
+        # Its owner may have it open since before it became read-only, and a mount stores each fsync as an overwrite.
+        checks.check_writer(context, found, is_own=old.owner == context.user)
+
+
+def check_target(context: ReadContext, path: str, target: str) -> None:
+    """Check that the object of the hidden file at `path` may be stored at `target`, before the rename is checked.
+
+    A worker asks for that, so the file's owner stands for its writer.
+
+    Raises:  AccessDenied.
+    """
+    new, found = lookup(context.tx, path).deepest, lookup(context.tx, target)
+    checks.check_new_name(context, found)
+    if paths.without_mark(paths.beside(target, 0)) != paths.without_mark(path):
+        raise AccessDenied(f'"{path}" was not created to become "{target}".')
+    if found.inode is None or not context.settings.permission_enabled:
+        return
+    root, *_ = found.inodes
+    folder, old = found.inodes[-2:]
+    if folder.is_sticky and new.owner not in (old.owner, folder.owner, root.owner):
+        raise checks.denied_by_sticky_bit(new.owner, target, old)
+
+
+def kept(context: ReadContext, replaced_path: str) -> Acl | None:
+    """Return the ACL for the next version of the file at a path; None if there is no such file.
+
+    A caller who may not write the file can only delete it and create another, which therefore belongs to that caller.
+    """
+    old = lookup(context.tx, replaced_path).inode
+    if old is None or old.is_directory:
+        return None
+    return old.acl if checks.may(context, old, WRITE) else acls.with_base(old.acl, context.user, None, None)

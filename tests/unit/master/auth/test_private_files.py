@@ -1,0 +1,316 @@
+"""A private file stays private, whatever other users and programs do around it."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AccessDenied, FailedPrecondition, NotFound
+from pyalluxio.journal.entries import RenameEntry
+from pyalluxio.master.ops import intents, new_permissions
+from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.state.acl import READ
+from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, overflow_folder
+from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from tests.support.client.users import UserFiles
+from tests.support.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness
+from tests.support.master.memory_bucket import MemoryBucket
+from tests.support.master.periodic_checks import checks
+
+BLOCKS = overflow_folder("")[1:]
+SECRET = "/b/secret"
+only_secure = pytest.mark.parametrize("site", ["secure"], indirect=True)
+
+
+class Site(NamedTuple):
+    """A shared bucket at /b, in which ann has a stored file with mode 0600."""
+
+    cluster: Harness
+    bucket: MemoryBucket
+    root: UserFiles
+    ann: UserFiles
+    eve: UserFiles
+
+    async def store_private(self, path: str) -> None:
+        await self.cluster.create(path, write_type=CACHE_THROUGH)
+        await self.cluster.complete(path, ufsLength=self.bucket.store(path.removeprefix("/b/")).length_bytes)
+        await self.root.set_attribute(path, owner="ann", mode=0o600)
+
+    async def permissions(self, path: str) -> tuple[object, ...]:
+        status = await self.root.get_status(path, load_metadata_type="NEVER")
+        return status.owner, status.group, status.mode, status.acl
+
+    async def rename_unchecked(self, path: str, new_path: str) -> None:
+        """Give a path a name that earlier versions allowed."""
+        moved, parent = await self.root.get_status(path), await self.root.get_status(paths.parent(new_path))
+        entry = RenameEntry(id=moved.file_id, op_time_ms=0, new_parent_id=parent.file_id, new_name=paths.name(new_path))
+        await self.cluster.master.pipeline.submit(lambda batch: batch.emit(entry))
+
+
+@pytest.fixture(params=["secure", "open"])
+async def site(request: pytest.FixtureRequest) -> AsyncIterator[Site]:
+    disk, bucket = Disk(**{SECURE: str(request.param == "secure").lower()}), MemoryBucket()
+    async with disk.master() as cluster:
+        await cluster.mount("/b", bucket.uri, shared=True)
+        site = Site(cluster, bucket, *(UserFiles(cluster, user) for user in (OWNER, "ann", "eve")))
+        await site.store_private(SECRET)
+        yield site
+    disk.check()
+
+
+# --- reserved paths ------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("folder", [BLOCKS, PERSISTENCE_FOLDER])
+@pytest.mark.parametrize("user", ["eve", OWNER])
+async def test_no_call_reaches_or_creates_a_reserved_path(site: Site, folder: str, user: str) -> None:
+    """These folders have the content of all users' files, and would be loaded with the mode of the mount."""
+    cluster, top = site.cluster, f"/b/{folder}"
+    site.bucket.store(f"{folder}/7")
+    await cluster.mkdir("/b/own", user=user)
+    for call in (
+        lambda: cluster.names(top, user=user, interval_ms=0),
+        lambda: cluster.names(top, user=user, load=messages.ALWAYS),
+        lambda: cluster.status(f"{top}/7", user=user, interval_ms=0),
+        lambda: cluster.delete(f"{top}/7", user=user),
+        lambda: cluster.delete(top, user=user, recursive=True, unchecked=True),
+        lambda: cluster.rename(top, "/b/taken", user=user),
+        lambda: cluster.rename("/b/own", top, user=user),
+        lambda: cluster.mkdir(top, user=user),
+        lambda: cluster.create(top, user=user, hiddenUntilComplete=True),
+        lambda: cluster.create(f"{top}/7", user=user, overwrite=True, write_type=CACHE_THROUGH),
+    ):
+        with pytest.raises((AccessDenied, NotFound)):
+            await call()
+    assert await cluster.names("/b", recursive=True, interval_ms=0) == ["/b/own", SECRET]
+    assert f"{folder}/7" in site.bucket.objects
+
+
+async def test_a_temporary_object_is_not_loaded(site: Site) -> None:
+    """A writer that died has left the next version of a private file."""
+    left = paths.beside(SECRET, 1)
+    site.bucket.store(paths.name(left))
+    with pytest.raises(NotFound):
+        await site.cluster.status(left, user="eve", interval_ms=0)
+
+
+async def test_a_reserved_folder_of_an_earlier_version_is_left_to_superusers(site: Site) -> None:
+    top = f"/b/{PERSISTENCE_FOLDER}"
+    file = await site.cluster.create("/b/old/7", user="eve")
+    await site.rename_unchecked("/b/old", top)
+    assert await site.cluster.names("/b", user="eve", recursive=True) == [top, SECRET]
+    with pytest.raises(AccessDenied):
+        site.cluster.master.file_system.check_file("eve", file.fileId, READ)
+    await site.root.rename(top, "/b/rescued")
+
+
+async def test_users_cannot_prepare_the_folder_of_conflicts(site: Site) -> None:
+    await site.eve.create_directory("/b/own")
+    for _ in ("the folder is missing", "it has the open mode of the mount"):
+        with pytest.raises(AccessDenied, match="reserved"):
+            await site.eve.create_directory("/b/.alluxio_conflicts/ann", recursive=True)
+        with pytest.raises(AccessDenied, match="reserved"):
+            await site.eve.rename("/b/own", "/b/.alluxio_conflicts")
+        site.bucket.store(".alluxio_conflicts/bob/1-f.conflict")
+        await site.cluster.names("/b", recursive=True, interval_ms=0)
+    assert len(await site.cluster.names("/b/.alluxio_conflicts/bob", user="bob")) == 1
+    with pytest.raises(AccessDenied):
+        await site.eve.list_status("/b/.alluxio_conflicts/bob")
+    with pytest.raises(AccessDenied):
+        await site.eve.rename("/b/.alluxio_conflicts", "/b/mine")
+
+
+@only_secure
+async def test_users_cannot_prepare_the_folder_of_s3_uploads(site: Site) -> None:
+    await site.root.set_attribute("/", mode=0o777)
+    with pytest.raises(AccessDenied, match="reserved"):
+        await site.eve.create_directory("/.alluxio_s3_api_metadata/multipart", recursive=True)
+
+
+async def test_a_conflict_takes_its_folder_back(site: Site) -> None:
+    """Eve has created it under an earlier version."""
+    cluster = site.cluster
+    await site.root.set_attribute("/", mode=0o777)
+    await site.eve.create_directory("/prepared/ann", recursive=True)
+    await site.rename_unchecked("/prepared", "/.alluxio_conflicts")
+    worker = await cluster.worker()
+    await cluster.cached_file("/f", [worker], persist_wait_ms=0, user="ann")
+    await cluster.ufs.put("/data/f", b"theirs")
+    await cluster.persist("/f", worker)
+    [kept] = await site.ann.list_status("/.alluxio_conflicts/ann")
+    with pytest.raises(AccessDenied):
+        await site.eve.get_status(kept.path)
+
+
+# --- deleting ------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("mode", [0o700, 0o733, 0o766])
+@pytest.mark.parametrize("top", ["/b/eves/anns", "/b/eves"])
+async def test_a_closed_folder_keeps_and_hides_its_files(site: Site, top: str, mode: int) -> None:
+    await site.eve.create_directory("/b/eves", mode=0o777)
+    await site.ann.create_directory("/b/eves/anns", mode=mode)
+    for name in ("plan-a", "plan-b"):
+        await site.store_private(f"/b/eves/anns/{name}")
+    await site.ann.set_attribute("/b/eves/anns/plan-a", mode=0o666)
+    for unchecked in (False, True):
+        with pytest.raises((AccessDenied, FailedPrecondition), match="Permission denied") as refusal:
+            await site.eve.delete(top, recursive=True, unchecked=unchecked)
+        assert "plan" not in str(refusal.value)
+    await site.eve.write_empty("/b/f")
+    with pytest.raises(AccessDenied):
+        overwrite = messages.S3SyntaxOptions(overwrite=True)
+        await site.cluster.rename("/b/f", "/b/eves/anns", user="eve", s3SyntaxOptions=overwrite)
+    assert len(await site.ann.list_status("/b/eves/anns")) == 2
+    assert "eves/anns/plan-a" in site.bucket.objects
+
+
+@pytest.fixture
+async def folder(site: Site, tmp_path: Path) -> Path:
+    """A local folder at /local with `open/closed/f` and `open/g`, of which nothing is loaded yet."""
+    (tmp_path / "open/closed").mkdir(0o700, parents=True)
+    for name in ("open/closed/f", "open/g"):
+        (tmp_path / name).touch(0o600)
+    for each in (tmp_path, tmp_path / "open"):
+        each.chmod(0o777)
+    await site.cluster.mount("/local", str(tmp_path))
+    return tmp_path
+
+
+@only_secure
+async def test_an_unchecked_deletion_checks_what_was_never_loaded(site: Site, folder: Path) -> None:
+    await site.eve.get_status("/local/open")
+    for recursive in (False, True):
+        with pytest.raises(FailedPrecondition):
+            await site.eve.delete("/local/open", recursive=recursive, unchecked=True)
+    assert (folder / "open/closed/f").exists() and not (folder / "open/g").exists()
+
+
+async def test_only_its_owner_drops_what_keeps_a_file_private(site: Site) -> None:
+    site.bucket.store("d/public")
+    await site.eve.get_status("/b/d/public")
+    await site.store_private("/b/d/private")
+    await site.ann.set_attribute("/b/d/private", mode=0o606)
+    with pytest.raises(AccessDenied, match="permissions would be lost"):
+        await site.eve.delete(SECRET, alluxio_only=True)
+    with pytest.raises(FailedPrecondition, match="permissions would be lost"):
+        await site.eve.delete("/b/d", alluxio_only=True, recursive=True)
+    assert await site.cluster.names("/b/d", load=messages.NEVER) == ["/b/d/private"]
+    await site.ann.delete(SECRET, alluxio_only=True)
+
+
+@only_secure
+async def test_neither_a_ttl_nor_an_unmount_drops_it(site: Site) -> None:
+    await site.eve.create_directory("/b/trap", mode=0o777, ttl_ms=1000, ttl_action="DELETE_ALLUXIO")
+    await site.store_private("/b/trap/f")
+    before = await site.permissions("/b/trap/f")
+    site.cluster.clock.ms += 2000
+    await checks(site.cluster).expire_ttl()
+    await site.root.set_attribute("/", mode=0o777)
+    with pytest.raises(AccessDenied):
+        await site.eve.unmount("/b")
+    assert await site.permissions("/b/trap/f") == before
+
+
+# --- new versions --------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("compared", [SECRET, "/b"])
+async def test_a_replaced_object_keeps_its_permissions(site: Site, compared: str) -> None:
+    """Any reader can ask for the comparison."""
+    await site.ann.set_acl(SECRET, "MODIFY", ["user:bob:r--"])
+    before, stored = await site.permissions(SECRET), site.bucket.store("secret")
+    [found] = await site.cluster.infos(compared, interval_ms=0)
+    assert (found.length, await site.permissions(SECRET)) == (stored.length_bytes, before)
+
+
+async def test_a_folder_stays_closed_when_another_program_writes_below_it(site: Site) -> None:
+    await site.ann.create_directory("/b/anns", mode=0o700)
+    before = await site.permissions("/b/anns")
+    site.bucket.store("anns/f")
+    assert "/b/anns/f" in await site.cluster.names("/b", recursive=True, interval_ms=0)
+    assert await site.permissions("/b/anns") == before
+
+
+async def test_an_overwrite_keeps_permissions_unless_it_has_a_mode(site: Site) -> None:
+    await site.ann.set_acl(SECRET, "MODIFY", ["user:eve:rw-"])
+    before = await site.permissions(SECRET)
+    for writer in (site.ann, site.eve, site.root):
+        await writer.write_empty(SECRET, overwrite=True)
+        await writer.write_empty(SECRET, if_file_id=(await writer.get_status(SECRET)).file_id)
+        assert await site.permissions(SECRET) == before
+    await site.ann.write_empty(SECRET, overwrite=True, mode=0o640)
+    status = await site.ann.get_status(SECRET)
+    assert (status.mode, status.has_extended_acl) == (0o640, False)
+
+
+async def test_an_overwrite_keeps_the_mode_of_a_file_that_was_never_loaded(site: Site, folder: Path) -> None:
+    await site.root.get_status("/local/open")
+    await site.root.write_empty("/local/open/g", "ASYNC_THROUGH", overwrite=True)
+    assert (await site.root.get_status("/local/open/g")).mode == 0o600
+
+
+@only_secure
+async def test_a_default_acl_does_not_open_stored_files_of_other_users(site: Site, folder: Path) -> None:
+    await site.root.get_status("/local/open")
+    await site.root.set_attribute("/local/open", owner="nobody")
+    await UserFiles(site.cluster, "nobody").set_acl("/local/open", "MODIFY", ["default:user:eve:rwx"])
+    await site.eve.get_status("/local/open/g")
+    with pytest.raises(AccessDenied):
+        await site.eve.check_access("/local/open/g", "r--")
+
+
+@only_secure
+async def test_removing_an_acl_does_not_lift_its_mask(site: Site) -> None:
+    await site.ann.set_acl(SECRET, "MODIFY", ["group::rw-", "user:bob:rw-", "mask::r--"])
+    await site.ann.set_acl(SECRET, "REMOVE_ALL", [])
+    assert (await site.ann.get_status(SECRET)).mode == 0o640
+
+
+@pytest.mark.parametrize("level", [3, 4])
+async def test_older_masters_can_read_the_intent_of_an_overwrite(level: int) -> None:
+    disk, entries = Disk(), list[object]()
+    disk.feature_level = level
+    request = CreateFileRequest("/f", permissions_of="/f", unmasked_mode=0o666)
+    async with disk.master():
+        with disk.store.read() as tx:
+            intents.begin(tx, entries.append, intents.Intent("ann", request, ("/f",)), 1)
+    assert [name in repr(entries) for name in ("permissions_of", "unmasked_mode")] == [level == 4] * 2
+
+
+# --- the sticky bit ------------------------------------------------------------------------------------------------
+
+
+async def test_no_detour_passes_the_sticky_bit(site: Site) -> None:
+    cluster, eve = site.cluster, site.eve
+    await site.root.set_attribute("/b", mode=0o1777)
+    await cluster.create("/b/eves", user="eve", xattr={"replaces those of its folder": b""})
+    await cluster.set("/b", mode=0o777)  # an official client knows nine bits
+    for call in (
+        lambda: eve.delete(SECRET),
+        lambda: eve.rename(SECRET, "/b/moved"),
+        lambda: eve.replace("/b/eves", SECRET),
+        lambda: eve.write_empty(SECRET, overwrite=True),
+        lambda: eve.write_empty(SECRET, overwrite=True, mode=0o644),
+        lambda: cluster.create(SECRET, user="eve", overwrite=True),
+        lambda: eve.remove_xattr("/b", paths.STICKY),
+        lambda: cluster.set("/b", user="eve", xattr={"replaces all others": b""}),
+    ):
+        with pytest.raises(AccessDenied):
+            await call()
+    hidden = await cluster.create(paths.beside(SECRET, 1), user="eve", write_type=CACHE_THROUGH)
+    with cluster.master.file_system.view() as context, pytest.raises(AccessDenied, match="sticky bit"):
+        new_permissions.check_target(context, hidden.path, SECRET)
+    await site.ann.delete(SECRET)
+
+
+async def test_the_sticky_bit_of_a_stored_folder_is_loaded(site: Site, folder: Path) -> None:
+    (folder / "open").chmod(0o1777)
+    await site.eve.get_status("/local/open/g")
+    with pytest.raises(AccessDenied, match="sticky bit"):
+        await site.eve.delete("/local/open/g")
