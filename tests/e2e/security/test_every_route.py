@@ -22,6 +22,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from pyalluxio.conf import Configuration
+from pyalluxio.fsspec import AlluxioFileSystem
 from pyalluxio.processes.master.master_gauges import MasterNumbers
 from pyalluxio.proxy import access as proxy_access
 from pyalluxio.proxy.application import INFO
@@ -383,6 +384,41 @@ def test_the_proxy_keeps_a_private_file_from_other_users(doors: Doors) -> None:
     assert ann.ask("POST", f"{calls.STREAMS}{reading}/read").body == CONTENT
     assert ann.ask("POST", f"{calls.STREAMS}{written}/close").status == 200
     assert "version" in json.loads(doors.client("proxy", doors.token("root").secret).get(INFO).body)
+
+
+def test_an_overwrite_keeps_permissions_at_every_interface(doors: Doors) -> None:
+    """Bob may write Ann's file by its ACL. Without that, only S3 lets him replace it, by a file of his own."""
+    path, token = "/all/overwritten", doors.token("bob").secret
+    with doors.site.file_system("ann") as ann:
+        ann.write_bytes(path, b"first", mode=0o600)
+        ann.set_acl(path, "MODIFY", ["user:bob:rw-"])
+    acl, s3, rest = doors.root.get_status(path).acl, doors.s3(token=token), doors.client("proxy", token)
+
+    def check(data: bytes) -> None:
+        status = doors.root.get_status(path)
+        assert (doors.root.read_bytes(path), status.owner, status.acl) == (data, "ann", acl)
+
+    key = {"Bucket": "all", "Key": "overwritten"}
+    s3.put_object(**key, Body=b"put")
+    check(b"put")
+    upload = {**key, "UploadId": s3.create_multipart_upload(**key)["UploadId"]}
+    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"parts")["ETag"]}
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    check(b"parts")
+    stream = int(rest.ask("POST", f"{calls.PATHS}{path}/create-file", b'{"overwrite": true}').body)
+    rest.ask("POST", f"{calls.STREAMS}/{stream}/write", b"rest")
+    rest.ask("POST", f"{calls.STREAMS}/{stream}/close")
+    check(b"rest")
+    files = AlluxioFileSystem(properties=doors.site.certified("bob"), skip_instance_cache=True)
+    with files.open(path, "wb") as file:
+        file.write(b"fsspec")
+    check(b"fsspec")
+    doors.root.set_acl(path, "REMOVE_ALL", [])
+    with pytest.raises(PermissionError):
+        files.pipe_file(path, b"refused")
+    s3.put_object(**key, Body=b"own")
+    status = doors.root.get_status(path)
+    assert (status.owner, status.mode) == ("bob", 0o600)
 
 
 def test_one_user_cannot_take_all_streams(doors: Doors) -> None:
