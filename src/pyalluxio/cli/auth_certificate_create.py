@@ -18,11 +18,10 @@ from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.setup import authority, secure_files
 from pyalluxio.processes.setup.authority import AUTHORITY_DAYS, Authority
-from pyalluxio.processes.setup.secure_files import CA_FILE, write_file
+from pyalluxio.processes.setup.secure_files import CA_FILE, USER_FILE, USER_KEY_FILE, write_file
 from pyalluxio.wire.auth import tls
 from pyalluxio.wire.auth.callers import NODE_NAME
 
-CERTIFICATE_FILE, KEY_FILE = "user.pem", "user.key"
 # No colons or commas, which separate names in ACLs and in properties.
 _USER = re.compile(r"\w[\w.@+$-]*")
 
@@ -86,8 +85,8 @@ def create(
     certificate = signer.sign(authority.public_pem(key), user, days, names)
     properties = _proxy_properties(conf, user, hosts[0]) if hosts else _client_properties(conf, user)
 
-    write_file(folder / CERTIFICATE_FILE, authority.certificate_pem(certificate).encode(), folder_mode=0o700)
-    write_file(folder / KEY_FILE, authority.key_pem(key), mode=0o600)
+    write_file(folder / USER_FILE, authority.certificate_pem(certificate).encode(), folder_mode=0o700)
+    write_file(folder / USER_KEY_FILE, authority.key_pem(key), mode=0o600)
     write_file(folder / CA_FILE, signer.pem.encode())
     if not (folder / SITE_FILE).exists():
         write_file(folder / SITE_FILE, properties_file.write(properties.items()).encode())
@@ -107,7 +106,7 @@ def _require_free(folder: Path, user: str) -> None:
             return
     except OSError as error:
         raise InvalidArgument(f"Cannot read {folder}: {error.strerror}. Name another folder with --output.") from None
-    earlier = folder / CERTIFICATE_FILE
+    earlier = folder / USER_FILE
     if not earlier.exists() or authority.common_name(authority.read_certificates(earlier)[0]) != user:
         raise AlreadyExists(f"{folder} has other files than a certificate of {user}: name another with --output.")
 
@@ -124,8 +123,8 @@ def _client_properties(conf: Configuration, user: str) -> dict[str, str]:
     return properties | {
         tls.ENABLED: "true",
         tls.CA: f"${{alluxio.conf.dir}}/{CA_FILE}",
-        tls.CERTIFICATE: f"${{alluxio.conf.dir}}/{CERTIFICATE_FILE}",
-        tls.KEY: f"${{alluxio.conf.dir}}/{KEY_FILE}",
+        tls.CERTIFICATE: f"${{alluxio.conf.dir}}/{USER_FILE}",
+        tls.KEY: f"${{alluxio.conf.dir}}/{USER_KEY_FILE}",
         "alluxio.network.tls.ssl.context.provider.classname": "PemSslContextProvider",
         "alluxio.security.login.username": user,
         # Otherwise Hadoop's client asks to act for the user of its operating system.

@@ -13,6 +13,7 @@ import pytest
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.processes.hosts import copying
 from pyalluxio.processes.hosts.host_files import Host
+from pyalluxio.processes.setup.authority import Authority
 from tests.support.fake_ssh import FakeSsh
 from tests.unit.cli.conftest import Run
 
@@ -75,6 +76,24 @@ def test_what_goes_and_what_stays(alluxio: Run, hosts: FakeSsh, home: Path, tmp_
         assert site.read_text() == SITE.format(home=home).replace("hostname = localhost", f"hostname = {own}")
         assert site.stat().st_mode & 0o777 == 0o640
     assert not any("hostname" in call.command for call in hosts.calls), "the file may hold credentials"
+
+
+def test_the_credentials_of_users_stay(
+    alluxio: Run, hosts: FakeSsh, home: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """They are created in the installation's folder, and a login on any worker would then be one as these users."""
+    monkeypatch.chdir(home)
+    Authority.new().save(home / "signer")
+    for words in (["alice"], ["bob", "--output", "conf/for bob"]):
+        assert alluxio("auth", "certificate", "create", *words, "--authority", "signer")[0] == 0
+    (home / "conf/carol").write_text(f"alxt_{'a' * 43}\n")
+    code, _, err = alluxio("init", "copy-dir", ".")
+    assert code == 0, err
+    for name in ("alluxio-alice", "conf/for bob", "conf/carol", "signer/ca.key"):
+        assert not (tmp_path / WORKER / name).exists() and f"Not copied: {home / name}," in err
+    assert (tmp_path / WORKER / "signer/ca.pem").exists()
+    code, _, err = alluxio("init", "copy-dir", "alluxio-alice")
+    assert code == 1 and "has a user's private key" in err
 
 
 def test_each_master_gets_its_name_also_in_utf_16(alluxio: Run, hosts: FakeSsh, home: Path, tmp_path: Path) -> None:

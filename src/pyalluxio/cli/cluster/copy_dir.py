@@ -17,6 +17,7 @@ from pyalluxio.errors import InvalidArgument
 from pyalluxio.processes.hosts import copying, host_files
 from pyalluxio.processes.hosts.host_files import Host
 from pyalluxio.processes.hosts.many_hosts import Job, ManyHosts, Result
+from pyalluxio.processes.setup import private_files
 
 PREPARE_TIMEOUT_S = 30.0
 COPY_TIMEOUT_S = 1800.0
@@ -29,8 +30,8 @@ def copy_dir(invocation: Invocation, path: Path) -> None:
     """Copy a folder to the same place on all hosts of conf/masters and conf/workers.
 
     By rsync, or by tar where that is missing. Data of a single host is not copied: journal, metastore, blocks, logs,
-    the keys of `init secure`, and in alluxio-site.properties the name of each master (alluxio.master.hostname). Files
-    that exist only on the other hosts are left alone.
+    the keys of `init secure`, and in alluxio-site.properties the name of each master (alluxio.master.hostname). Nor
+    are users' certificates and tokens. Files that exist only on the other hosts are left alone.
 
     \b
     Examples:
@@ -47,6 +48,9 @@ def copy_dir(invocation: Invocation, path: Path) -> None:
         process_hosts.report("conf/masters and conf/workers list no other host: nothing was copied.")
         return
     without = copying.excluded(path, copying.own_state(conf, invocation.configuration("worker")))
+    for place in list(private_files.find(path, without)):
+        process_hosts.report(f"Not copied: {path / place}, which has a private key or a token.")
+        without.append(place)
     there = ManyHosts.of(conf, invocation.overrides)
     names = copying.own_names(conf, masters)
     site = copying.below(path, Path(site_file(conf) or "/")) if names else None

@@ -27,6 +27,7 @@ FOLDER: Final = "alluxio.security.certificates.dir"
 AUTHORITY: Final = "authority"
 CA_FILE, CA_KEY_FILE = "ca.pem", "ca.key"
 NODE_FILE, NODE_KEY_FILE = "node.pem", "node.key"
+USER_FILE, USER_KEY_FILE = "user.pem", "user.key"
 
 
 def folder_of(conf: Configuration) -> Path:
