@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, TypeVar
 from pyalluxio.conf import values
 from pyalluxio.conf.computed import COMPUTED
 from pyalluxio.conf.host import Machine
-from pyalluxio.conf.masked import shown, without_user
+from pyalluxio.conf.masked import passed_on, shown
 from pyalluxio.conf.problem import Problem
 from pyalluxio.conf.sources import Setting, Source, Written, layer
 from pyalluxio.conf.table import TABLE, Property, is_secret
@@ -317,8 +317,8 @@ class Configuration:
             # Workers need the password of a proxy host, for example. Nothing else is of use to the receiver.
             is_used = prop is not None and (prop.reaches("CLIENT") or prop.reaches("WORKER"))
             entry = self._whole_entry(name) if is_used else self.entry(name)
-            if name.endswith(".endpoint"):  # requests are signed, so nobody needs a password in it
-                entry = entry._replace(raw=without_user(entry.raw), value=without_user(entry.value))
+            raw, value = (text and passed_on(name, text) for text in (entry.raw, entry.value))
+            entry = entry._replace(raw=raw, value=value)
             if any(self._is_local_default(_canonical(other)) for other in _REFERENCE.findall(entry.raw or "")):
                 # Each machine has its own value there.
                 entry = entry._replace(value=entry.raw)

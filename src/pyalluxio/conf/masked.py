@@ -24,6 +24,7 @@ _NAME = r"(?<![\w.])[A-Za-z][\w.-]*+(?==)"
 _VALUE = r"""=(?:"[^"]*"|'[^']*'|[^\s&;,]+)"""
 _OF_STORAGES = ("fs.", "dfs.", "hadoop.")
 _ADDRESSES = ("host", "hostname", "endpoint", "url", "proxy")
+_ENDPOINTS = (".endpoint", ".url")
 # Parameters of signed links whose names do not look like credentials.
 _SIGNATURES = frozenset({"sig", "signature", "x-amz-signature", "x-goog-signature", "key"})
 
@@ -48,9 +49,17 @@ def shown_address(address: str) -> str:
     return f"{scheme[0] if scheme else ''}{MASK}@{rest}" if at else address
 
 
-def without_user(address: str | None) -> str | None:
+def without_user(address: str) -> str:
     """Return a host or an endpoint without the user and the password before its @."""
-    return address and shown_address(address).replace(f"{MASK}@", "", 1)
+    return shown_address(address).replace(f"{MASK}@", "", 1)
+
+
+def passed_on(name: str, value: str) -> str:
+    """Return the value of a property for use by another process.
+
+    Requests to an endpoint are signed, so no process needs a password or a signature in its address.
+    """
+    return masked(without_user(value)) if name.endswith(_ENDPOINTS) else value
 
 
 def shown_variable(name: str, value: str) -> str:

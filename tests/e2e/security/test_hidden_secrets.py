@@ -35,14 +35,16 @@ def test_secrets_are_used_but_not_shown(tmp_path: Path) -> None:
             "alluxio.underfs.s3.proxy.host": f"ann:{SECRET}@{HOST}",
             "alluxio.underfs.s3.proxy.port": forwarder.endpoint.rpartition(":")[2],
         }
-        with cluster.running(tmp_path, master=master) as servers, servers.file_system() as fs:
+        with_password = {"alluxio.underfs.s3.endpoint": service.endpoint.replace("//", f"//ann:{SECRET}@")}
+        with cluster.running(tmp_path, master=master | with_password) as servers, servers.file_system() as fs:
             fs.mount("/cloud", f"s3://{bucket}/", properties=service.options | OPTIONS)
             assert fs.read_bytes("/cloud/k") == b"stored"
             reads = forwarder.seen(lambda request: request.method == "GET" and request.path.endswith("/k"))
             assert reads and "proxy-authorization" in reads[0].headers, "the worker has the master's proxy host"
 
-            seen = {"table": str(fs.mount_table())}
-            with_password = {"alluxio.underfs.s3.endpoint": service.endpoint.replace("//", f"//ann:{SECRET}@")}
+            fs.mount("/other", f"s3://{service.new_bucket()}/", properties=service.options | with_password)
+            fs.write_bytes("/other/k", b"new", write_type="THROUGH")
+            seen = {"table": str(fs.mount_table()), "status": str(fs.status("/other/k"))}
             for uri, options in (("s3://missing/", with_password), (f"s3://id:{SECRET}/+@{bucket}/", {})):
                 with pytest.raises(AlluxioError) as caught:
                     fs.mount("/wrong", uri, properties=service.options | options)
@@ -77,6 +79,7 @@ def test_the_password_in_the_address_of_a_mount_is_not_shown(tmp_path: Path, hdf
         seen = [mounted.stdout, str(caught.value)]
         fs.write_bytes("/h/key=1", b"stored", write_type="THROUGH")
         assert fs.read_bytes("/h/key=1") == b"stored"
+        seen.append(fs.status("/h/key=1").ufs_path)
         seen += [servers.alluxio("fs", "stat", *form, "/h/key=1").stdout for form in ((), ("--json",))]
         address = f"http://{servers.master.wait_until_ready()['web']}/browse?path=/h/key%3D1"
         with urllib.request.urlopen(address, timeout=30) as answer:
@@ -84,4 +87,4 @@ def test_the_password_in_the_address_of_a_mount_is_not_shown(tmp_path: Path, hdf
         with proxy.running(tmp_path / "proxy", servers.client, with_keys=False) as endpoint:
             seen.append(endpoint.send("POST", "/api/v1/paths//h/key=1/get-status").body.decode())
     assert [text for text in seen if SECRET in text or "ann:******@" not in text] == []
-    assert folder.replace("//", "//ann:******@") + "/key=1" in seen[2]
+    assert folder.replace("//", "//ann:******@") + "/key=1" in seen[3]

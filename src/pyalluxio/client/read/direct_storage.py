@@ -20,7 +20,7 @@ import msgspec
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import BlockInfo, FileInfo, MountPoint
-from pyalluxio.conf.masked import masked, shown_option
+from pyalluxio.conf.masked import masked, passed_on, shown_option
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -54,7 +54,7 @@ class Mount(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, point: MountPoint) -> Mount:
-        options = {name: shown_option(name, value) for name, value in point.properties.items()}
+        options = {name: passed_on(name, shown_option(name, value)) for name, value in point.properties.items()}
         usable = {name: value for name, value in options.items() if _is_usable(name, value)}
         return cls(masked(point.ufs_uri), usable, point.is_shared)
 

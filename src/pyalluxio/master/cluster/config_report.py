@@ -19,7 +19,7 @@ from sys import intern
 from msgspec import Struct
 
 from pyalluxio.conf import TABLE, Configuration, Property, values
-from pyalluxio.conf.masked import shown, without_user
+from pyalluxio.conf.masked import passed_on, shown
 from pyalluxio.master.blocks.worker_facts import Worker
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty
@@ -146,8 +146,7 @@ def _sends_client_defaults(server: ServerConfiguration) -> bool:
 
 def _meaning(prop: Property, value: str) -> object:
     """Return the parsed value, so that 60s and 1min are equal."""
-    if prop.name.endswith(".endpoint"):  # masters pass it on without its user and password
-        return without_user(value)
+    value = passed_on(prop.name, value)
     try:
         match prop.kind:
             case "DURATION":

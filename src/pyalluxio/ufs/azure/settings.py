@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
 from pyalluxio.conf import Configuration
+from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError, InvalidArgument
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.s3.settings import ANONYMOUS
@@ -66,7 +67,7 @@ def of_azure(uri: str, conf: Configuration) -> AzureSettings:
 
 def _endpoint(scheme: str, account: str, blobs: str, conf: Configuration) -> str:
     """Return the address of the account's blobs; Hadoop's property for an emulator is `host:port`."""
-    emulator = conf.text_or_none(ENDPOINT)
+    emulator = without_user(conf.text_or_none(ENDPOINT) or "")
     if not emulator:
         return f"https://{blobs}"
     if "/" in emulator or ":" not in emulator:
@@ -79,7 +80,7 @@ def _application(conf: Configuration) -> dict[str, str]:
     client_id, secret = conf.text_or_none(f"{OAUTH}id"), conf.text_or_none(f"{OAUTH}secret")
     if not client_id or not secret:
         return {}
-    endpoint = conf.text_or_none(f"{OAUTH}endpoint") or ""
+    endpoint = without_user(conf.text_or_none(f"{OAUTH}endpoint") or "")
     login = urlsplit(endpoint)  # https://login.microsoftonline.com/<tenant>/oauth2/token
     tenant = login.path.strip("/").partition("/")[0]
     if not login.netloc or not tenant:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from pyalluxio.conf import Configuration
+from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.objects import Permissions
@@ -143,7 +144,7 @@ def of_gcs(bucket: str, conf: Configuration) -> S3Settings:
 
 def gcs_endpoint(conf: Configuration) -> str:
     """Return the address of Google Cloud Storage; Hadoop's driver has a property for another one."""
-    return (conf.text_or_none("fs.gs.storage.root.url") or "https://storage.googleapis.com").rstrip("/")
+    return without_user(conf.text_or_none("fs.gs.storage.root.url") or "https://storage.googleapis.com").rstrip("/")
 
 
 def mode(conf: Configuration, key: str) -> int:
@@ -180,7 +181,8 @@ def _credentials(conf: Configuration, id_key: str, secret_name: str) -> tuple[st
 def _endpoint(text: str | None, *, is_secure: bool) -> str | None:
     if not text:
         return None
-    return text.rstrip("/") if "://" in text else f"{'https' if is_secure else 'http'}://{text.rstrip('/')}"
+    address = without_user(text).rstrip("/")  # the libraries would not send a password, but show it in their errors
+    return address if "://" in address else f"{'https' if is_secure else 'http'}://{address}"
 
 
 def _path_style(conf: Configuration, endpoint: str | None) -> bool | None:
