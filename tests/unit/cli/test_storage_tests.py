@@ -13,6 +13,7 @@ from pyalluxio.conf import Configuration
 from pyalluxio.ufs import Condition, registry
 from pyalluxio.ufs.interface import Ufs
 from pyalluxio.ufs.local.local import LocalUfs
+from tests.support.storage.odd_service import Matches, odd_service, s3_error
 from tests.support.storage.s3_server import S3Server
 from tests.unit.cli.conftest import Run
 
@@ -43,6 +44,26 @@ def test_a_bucket_with_the_options_of_a_mount(alluxio: Run, s3: S3Server) -> Non
     root.append(f"-Dalluxio.master.mount.table.root.ufs=s3://{bucket}/root")
     code, out, err = alluxio("exec", "ufsTest", "--path", f"s3://{bucket}/root", "--test", "createOpenTest", *root)
     assert (code, err) == (0, ""), out
+
+
+@pytest.mark.parametrize(
+    ("is_denied", "permission"),
+    [
+        (lambda request: "list-type" in request.query, "s3:ListBucket"),
+        (lambda request: request.method == "GET" and request.path.endswith("/new"), "s3:GetObject"),
+        (lambda request: request.method == "PUT", "s3:PutObject"),
+        (lambda request: request.method == "PUT" and request.body, "s3:PutObject"),
+        (lambda request: request.method in ("DELETE", "POST"), "s3:DeleteObject"),
+    ],
+)
+def test_the_missing_permission_is_named(alluxio: Run, s3: S3Server, is_denied: Matches, permission: str) -> None:
+    """The service only answers AccessDenied, and the bucket's owner asks what to allow."""
+    with odd_service(s3.endpoint) as odd:
+        odd.answer(is_denied, s3_error(403, "AccessDenied"))
+        options = s3.options | {"alluxio.underfs.s3.endpoint": odd.endpoint}
+        words = [f"--option={name}={value}" for name, value in options.items()]
+        code, out, err = alluxio("exec", "ufsTest", f"s3://{s3.new_bucket()}", "--test", "renameFileTest", *words)
+    assert code == 1 and f"allow {permission} in" in out + err
 
 
 class Forgetful(LocalUfs):

@@ -73,7 +73,7 @@ def test_wrong_words(alluxio: Run, service: OddService, words: list[str], senten
 def test_wrong_credentials(alluxio: Run, service: OddService) -> None:
     """The sentence has to name what this user has set, and credentials that may only list are of no use."""
     service.answer(lambda request: request.path.endswith(".csv"), s3_error(403, "AccessDenied"))
-    assert "denies access to shop/2026/orders.csv" in refusal(alluxio, "s3://shop")
+    assert "denies access to shop/2026/orders.csv: allow s3:GetObject " in refusal(alluxio, "s3://shop")
     service.answer(bool, s3_error(403, "InvalidAccessKeyId"))
     assert "does not know the credentials for shop: correct AWS_ACCESS_KEY_ID" in refusal(alluxio, "s3://shop")
 
@@ -88,6 +88,7 @@ def test_wrong_credentials(alluxio: Run, service: OddService) -> None:
         ({"AWS_SECRET_ACCESS_KEY": ""}, "missing: AWS_SECRET_ACCESS_KEY"),
         ({"AWS_PROFILE": "typo"}, "profile (typo) could not be found"),
         ({"AWS_ENDPOINT_URL": "127.0.0.1:9000"}, "Invalid endpoint"),
+        ({"AWS_ENDPOINT_URL": f"ann:{SECRET}@127.0.0.1:9000"}, "Invalid endpoint: ******@127.0.0.1"),
         ({"AWS_ENDPOINT_URL": "CLOSED"}, "cannot be reached: check that it runs, and AWS_ENDPOINT_URL"),
     ],
 )
@@ -96,6 +97,13 @@ def test_wrong_environment(alluxio: Run, service: OddService, variables: dict[st
     closed = f"http://127.0.0.1:{free_port()}"
     os.environ.update({name: value.replace("CLOSED", closed) for name, value in variables.items()})
     assert sentence in refusal(alluxio, "s3://shop")
+
+
+def test_a_bucket_that_only_lists(alluxio: Run, service: OddService, s3: S3Server) -> None:
+    """Another library reads than lists, so `up` would report success for a cache that cannot read anything."""
+    service.answer(lambda request: "range" in request.headers, s3_error(400, "BlockedByFirewall"))
+    for bucket in ("shop", s3.new_bucket()):
+        assert "BlockedByFirewall" in refusal(alluxio, f"s3://{bucket}")
 
 
 def test_credentials_file_with_a_byte_order_mark(alluxio: Run, service: OddService) -> None:

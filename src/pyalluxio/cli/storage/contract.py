@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, DirectoryNotEmpty
-from pyalluxio.ufs.interface import CreateOptions, Ufs
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
 
 Test = Callable[[Ufs, str], Awaitable[None]]
 
@@ -84,9 +84,11 @@ async def large_file(store: Ufs, folder: str) -> None:
     try:
         for _ in range(LARGE_BYTES // len(LARGE_CHUNK)):
             await writer.write(LARGE_CHUNK)
-        await writer.close()
+        content_hash = await writer.close()
     finally:
         await writer.abort()
+    if content_hash is not None:
+        expect("The stored version", await _content_hash(store, path), content_hash)
     async with await store.open_reader(path) as reader:
         expect("The length", reader.file_bytes, LARGE_BYTES)
         position = 0
@@ -113,6 +115,47 @@ async def replacement(store: Ufs, folder: str) -> None:
     await _write(store, f"{folder}/file")
     await _write(store, f"{folder}/file", b"new")
     expect("The content", await store.read(f"{folder}/file", 0, 100), b"new")
+
+
+async def creation_if_absent(store: Ufs, folder: str) -> None:
+    """A file that has to be new is stored under a free name, and replaces no other."""
+    await store.write(f"{folder}/file", CONTENT, condition=ABSENT)
+    await _expect_refusal(store, f"{folder}/file", ABSENT, CONTENT)
+
+
+async def replacement_of_version(store: Ufs, folder: str) -> None:
+    """An overwrite or an append replaces the version that it began with, and no other."""
+    path = f"{folder}/file"
+    await _write(store, path)
+    first = Condition(await _content_hash(store, path))
+    await store.write(path, b"new", condition=first)
+    await _expect_refusal(store, path, first, b"new")
+
+
+async def _content_hash(store: Ufs, path: str) -> str | None:
+    status = await store.status(path)
+    if status is None:
+        raise Failed("A file that was just written does not exist.")
+    return status.content_hash
+
+
+async def _expect_refusal(store: Ufs, path: str, condition: Condition, content: bytes) -> None:
+    try:
+        await store.write(path, b"too late", condition=condition)
+    except ConditionFailed:
+        expect("The content", await store.read(path, 0, 100), content)
+    else:
+        raise Failed("A write was accepted although another program's file had taken its place.")
+
+
+async def abandoned_large_file(store: Ufs, folder: str) -> None:
+    """A large file that is abandoned does not appear."""
+    writer = await store.create(f"{folder}/large")
+    try:
+        await writer.write(bytes(LARGE_BYTES))
+    finally:
+        await writer.abort()  # warns if the parts stay in a bucket
+    expect("The folder's content", await _names(store, folder) or [], [])
 
 
 async def missing_parents(store: Ufs, folder: str) -> None:
@@ -234,6 +277,9 @@ TESTS: dict[str, Test] = {
     "createOpenLargeTest": large_file,
     "createAtomicTest": atomic_creation,
     "createExistingTest": replacement,
+    "createIfAbsentTest": creation_if_absent,
+    "replaceVersionTest": replacement_of_version,
+    "abortLargeTest": abandoned_large_file,
     "createParentTest": missing_parents,
     "getFileStatusTest": file_status,
     "getNonExistingPathStatusTest": missing_path,

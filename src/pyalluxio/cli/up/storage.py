@@ -16,6 +16,7 @@ from pyalluxio import path as paths
 from pyalluxio.cli.forms import printable
 from pyalluxio.cli.storage.opening import NO_OWNER, is_data
 from pyalluxio.cli.up import environment
+from pyalluxio.conf.masked import shown_address, without_user
 from pyalluxio.errors import (
     AlluxioError,
     ConfigurationError,
@@ -23,7 +24,9 @@ from pyalluxio.errors import (
     InvalidArgument,
     NotDirectory,
     NotFound,
+    ObjectArchived,
     UfsAccessDenied,
+    UfsFileChanged,
 )
 from pyalluxio.master.state.mount_table import normalise_uri, split_uri
 from pyalluxio.passwords import without_passwords
@@ -40,6 +43,7 @@ ENDPOINT, REGION = "alluxio.underfs.s3.endpoint", "alluxio.underfs.s3.region"
 MAX_AGE = {"alluxio.underfs.metadata.max.age": "60s"}
 CHECK_TIMEOUT_S, SEARCH_TIMEOUT_S = 20.0, 5.0
 EXAMPLES_TRIED = 5
+MISSING_NAME = ".alluxio_read_test"
 TABLES = (".parquet", ".csv", ".csv.gz")
 EXAMPLE_BYTES_MAX = 128 << 20  # a first read should take seconds
 
@@ -177,14 +181,15 @@ async def _with_s3_options(storage: Storage, conf: Configuration, own_port: int)
             "a line such as [default] above its keys, and no name twice."
         ) from None
     except (BotoCoreError, ValueError) as error:  # an unknown profile, an expired login, a malformed address
-        reason = without_passwords(" ".join(str(error).split()).partition(": Bucket name must")[0])
+        reason, colon, address = " ".join(str(error).split()).partition("endpoint: ")
+        reason = reason.partition(": Bucket name must")[0] + colon + shown_address(address)
         raise ConfigurationError(f"{storage} cannot be used: {reason.rstrip('.:')}.") from None
     except AlluxioError:
         raise
     except Exception as error:  # the refusal of a role
         raise translated(error, settings.place, settings.bucket) from None
     if not settings.bucket.endswith(connection.EXPRESS):  # each zone has its own address for those
-        options[ENDPOINT] = address
+        options[ENDPOINT] = without_user(address)
     return replace(storage, options=options), lack
 
 
@@ -218,19 +223,25 @@ async def _checked(storage: Storage, conf: Configuration) -> Storage:
 async def _readable_example(store: Ufs, uri: str) -> str:
     """Return a file that can be read, or "". Single ones may be archived or closed to this user.
 
-    Raises:   UfsAccessDenied: for each that was tried; the credentials may only list.
+    Raises:   AlluxioError: the storage can be listed, but not read. Those take other permissions and libraries.
     """
     lengths = await _first_files(store, uri)
+    if not lengths and store.is_object_store:
+        # A policy for one prefix may deny the read of a missing key. Either answer shows that reads arrive.
+        with contextlib.suppress(NotFound, UfsAccessDenied):
+            await store.read(f"{uri.rstrip('/')}/{MISSING_NAME}", 0, 1)
     errors: list[AlluxioError] = []
     while (example := example_among(lengths)) and len(errors) < EXAMPLES_TRIED:
         try:
             await store.read(f"{uri.rstrip('/')}/{example}", 0, 1)
+        except ConfigurationError:
+            raise
         except AlluxioError as error:
             errors.append(error)
             del lengths[example]
         else:
             return example
-    if errors and all(isinstance(error, UfsAccessDenied) for error in errors):
+    if errors and not any(isinstance(error, (ObjectArchived, NotFound, UfsFileChanged)) for error in errors):
         raise errors[0]
     return ""
 
