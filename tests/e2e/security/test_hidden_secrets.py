@@ -44,7 +44,7 @@ def test_secrets_are_used_but_not_shown(tmp_path: Path) -> None:
 
             fs.mount("/other", f"s3://{service.new_bucket()}/", properties=service.options | with_password)
             fs.write_bytes("/other/k", b"new", write_type="THROUGH")
-            seen = {"table": str(fs.mount_table()), "status": str(fs.status("/other/k"))}
+            seen = {"table": str(fs.mount_table()), "status": str(fs.get_status("/other/k"))}
             for uri, options in (("s3://missing/", with_password), (f"s3://id:{SECRET}/+@{bucket}/", {})):
                 with pytest.raises(AlluxioError) as caught:
                     fs.mount("/wrong", uri, properties=service.options | options)
@@ -79,7 +79,7 @@ def test_the_password_in_the_address_of_a_mount_is_not_shown(tmp_path: Path, hdf
         seen = [mounted.stdout, str(caught.value)]
         fs.write_bytes("/h/key=1", b"stored", write_type="THROUGH")
         assert fs.read_bytes("/h/key=1") == b"stored"
-        seen.append(fs.status("/h/key=1").ufs_path)
+        seen.append(fs.get_status("/h/key=1").ufs_path)
         seen += [servers.alluxio("fs", "stat", *form, "/h/key=1").stdout for form in ((), ("--json",))]
         address = f"http://{servers.master.wait_until_ready()['web']}/browse?path=/h/key%3D1"
         with urllib.request.urlopen(address, timeout=30) as answer:
