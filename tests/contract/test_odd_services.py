@@ -342,9 +342,12 @@ async def test_a_service_that_wants_checksums(
     assert len(odd.seen(lambda request: request.method == "DELETE")) <= 2, "the folder's own keys"
 
 
-async def test_a_service_that_deletes_one_by_one(store: Ufs, odd: OddService, s3: S3Server, bucket: str) -> None:
+@pytest.mark.parametrize("refusal", [s3_error(400, "InvalidArgument"), s3_error(403, "AccessDenied")])
+async def test_a_service_that_deletes_one_by_one(
+    store: Ufs, odd: OddService, s3: S3Server, bucket: str, refusal: Answer
+) -> None:
     """Not all have the request for many, and they refuse it in their own words."""
-    odd.answer(lambda request: "delete" in request.query, s3_error(400, "InvalidArgument"))
+    odd.answer(lambda request: "delete" in request.query, refusal)
     s3.put_many(bucket, [f"d/{number}" for number in range(20)])
     assert await store.delete_directory("/d", recursive=True) is True
     assert s3.keys(bucket) == []

@@ -236,7 +236,8 @@ async def list_large_folder(store: Ufs, folder: str) -> None:
 
 async def delete_folder(store: Ufs, folder: str) -> None:
     """A folder with content is deleted only by a recursive call."""
-    await _write(store, f"{folder}/a/b/file")
+    for name in ("file", "other"):  # buckets have another request for several
+        await _write(store, f"{folder}/a/b/{name}")
     try:
         await store.delete_directory(f"{folder}/a")
     except DirectoryNotEmpty:

@@ -295,7 +295,7 @@ class S3Objects(ObstoreObjects):
             try:
                 await self._delete_in_bulk(in_bulk)
                 keys = [key for key in keys if _NOT_IN_XML.search(key)]
-            except NotOffered as error:
+            except (NotOffered, UfsAccessDenied) as error:  # Ceph 16 denies it if a policy names only the objects
                 log.debug("%d objects are deleted one by one: %s", len(keys), error)
         single = [functools.partial(self.ask, "delete_object", key, Key=key) for key in keys]
         await in_parallel(single, DELETES_AT_ONCE)
