@@ -15,33 +15,24 @@ from pathlib import Path
 
 import pytest
 from botocore.credentials import RefreshableCredentials
+from tests.support.storage.environment import storage_environment
 from tests.support.storage.odd_buckets import put
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, VARIABLE, S3Server
 from tests.support.waiting import pace
 
 from pyalluxio import ufs
-from pyalluxio.errors import ConfigurationError, UfsError
-from pyalluxio.ufs.s3 import connection as s3_connection
+from pyalluxio.errors import ConfigurationError, UfsAccessDenied, UfsError
 
 any_region = pytest.mark.skipif(VARIABLE in os.environ, reason="needs a service that takes any region, as moto's does")
 KEYS = {"s3a.accessKeyId": KEY_ID, "s3a.secretKey": SECRET, "alluxio.underfs.s3.max.error.retry": "0"}
 
 
 @pytest.fixture(autouse=True)
-def surroundings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
-    """Give the libraries an environment of the test's own, in which no address outside this machine is asked."""
-    for name in ("AWS_REGION", "AWS_DEFAULT_REGION", "AWS_PROFILE", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"):
-        monkeypatch.delenv(name, raising=False)
-    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
-    monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:9")  # no request for Amazon itself leaves this machine
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", KEY_ID)
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
-    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
-    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "credentials"))
-    s3_connection._session.cache_clear()
-    yield
-    s3_connection._session.cache_clear()
+def surroundings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    with storage_environment(tmp_path):
+        yield
+        monkeypatch.undo()  # before the machine's variables return
 
 
 @pytest.fixture
@@ -129,8 +120,6 @@ async def test_a_bucket_that_moves_to_another_region(
         return "/eu-west-1/" not in request.headers["authorization"] and not asks_for_bucket(request)
 
     odd.answer(is_in_old_region, s3_error(400, "AuthorizationHeaderMalformed", "expecting 'eu-west-1'"))
-    with pytest.raises(ConfigurationError, match="in another region"):
-        await store.read("/f", 0, 9)
     assert await store.read("/f", 0, 9) == b"data"
     await store.close()
 
@@ -172,6 +161,7 @@ async def test_credentials_are_kept_while_they_are_valid(
     monkeypatch.setattr(RefreshableCredentials, "get_frozen_credentials", counted)
     store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": s3.endpoint})
     await put(store, "/f", b"data")
+    await store.read("/f", 0, 9)
     assert asked, "these credentials are used"
     asked = 0
     for _ in range(4):
@@ -179,3 +169,37 @@ async def test_credentials_are_kept_while_they_are_valid(
         assert await store.read("/f", 0, 9) == b"data"
     await store.close()
     assert asked == 0
+
+
+@any_region
+async def test_short_lived_credentials_are_not_kept(odd: OddService, s3: S3Server, bucket: str, tmp_path: Path) -> None:
+    """obstore kept all credentials for five minutes, also those that expired after one."""
+    del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
+    expires = (datetime.now(UTC) + timedelta(minutes=2)).isoformat()
+    keys = {"Version": 1, "AccessKeyId": KEY_ID, "SecretAccessKey": SECRET, "Expiration": expires}
+    (tmp_path / "config").write_text(f"[default]\ncredential_process = cat {tmp_path / 'keys'}\n")
+    s3.put(bucket, "f")
+    store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    for token in ("first", "second"):
+        (tmp_path / "keys").write_text(json.dumps(keys | {"SessionToken": token}))
+        await pace(0.15)  # obstore asks no more than once in 0.1 s
+        await store.read("/f", 0, 9)
+        assert odd.requests[-1].headers["x-amz-security-token"] == token
+    await store.close()
+
+
+@any_region
+async def test_expired_credentials_are_read_from_their_file_again(odd: OddService, bucket: str, tmp_path: Path) -> None:
+    """A login tool renews the file every hour, and the servers kept the first token until their restart."""
+    del os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
+    profile = f"[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\naws_session_token = "
+    (tmp_path / "credentials").write_text(profile + "first")
+    store = ufs.open(f"s3://{bucket}", {"alluxio.underfs.s3.endpoint": odd.endpoint})
+    await put(store, "/f", b"data")
+    odd.answer(lambda request: request.headers["x-amz-security-token"] == "first", s3_error(400, "ExpiredToken"))
+    with pytest.raises(UfsAccessDenied, match="expired"):
+        await store.status("/f")
+    (tmp_path / "credentials").write_text(profile + "second")
+    assert await store.status("/f") is not None
+    assert await store.read("/f", 0, 9) == b"data"
+    await store.close()

@@ -182,3 +182,14 @@ async def test_an_unusable_folder_is_named(create: Any, memory: UploadMemory, tm
     with pytest.raises(ResourceExhausted, match=r"missing instead: No such file.*alluxio\.tmp\.dirs"):
         await writer.write(bytes(KB))
     await writer.abort()
+
+
+async def test_parts_that_are_kept_for_a_new_start_give_way(memory: UploadMemory) -> None:
+    """They are rarely needed, and must neither exceed the limit nor send another upload to the disk."""
+    spare, sent, other = upload_buffer.SpareParts(), upload_buffer.UploadBuffer(), upload_buffer.UploadBuffer()
+    await sent.write(memoryview(b"part"))
+    spare.keep(1, sent)
+    await other.write(memoryview(bytes(memory.buffered_bytes_max - 4)))
+    assert spare.parts == {1: b"part"}
+    await other.write(memoryview(b"x"))
+    assert (spare.parts, memory.spare_bytes, memory.buffered_bytes) == (None, 0, other.length)

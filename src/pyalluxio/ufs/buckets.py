@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Mapping
 
@@ -10,12 +11,15 @@ from pyalluxio.conf.masked import shown_address
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.ufs.azure.azure import AzureObjects
 from pyalluxio.ufs.azure.settings import of_azure
+from pyalluxio.ufs.encryption_options import warnings_for
 from pyalluxio.ufs.gcs.gcs import GcsObjects
 from pyalluxio.ufs.interface import Ufs
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 from pyalluxio.ufs.s3.s3 import S3Objects
-from pyalluxio.ufs.s3.settings import of_gcs, of_s3
+from pyalluxio.ufs.s3.settings import encryption_settings, of_gcs, of_s3
+
+log = logging.getLogger(__name__)
 
 
 def open_bucket(uri: str, options: Mapping[str, str], conf: Configuration | None) -> Ufs:
@@ -41,6 +45,9 @@ def open_bucket(uri: str, options: Mapping[str, str], conf: Configuration | None
             objects = S3Objects(of_s3(authority, seen))
         case _:
             objects = AzureObjects(of_azure(uri, seen))
+    # The site's properties for S3 are not meant for the other services.
+    for warning in warnings_for(uri, encryption_settings(seen) if objects.type_name == "s3" else options):
+        log.warning("%s: %s", uri, warning)
     objects.hedged.is_enabled = seen.boolean("alluxio.underfs.object.store.hedging.enabled")
     keeps_parents = seen.boolean("alluxio.underfs.object.store.breadcrumbs.enabled")
     return ObjectUfs(uri, objects, keeps_parents=keeps_parents, is_hedged=objects.hedged.is_enabled)

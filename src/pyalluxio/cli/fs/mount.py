@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -41,6 +41,14 @@ def properties_of(texts: Sequence[str]) -> dict[str, str]:
             raise InvalidArgument("--option needs key=value.")
         properties[key] = value
     return properties
+
+
+def warn_of_options(uri: str, options: Mapping[str, str]) -> None:
+    """Print a warning for each option about encryption that has no effect."""
+    from pyalluxio.ufs.encryption_options import warnings_for
+
+    for warning in warnings_for(uri, options):
+        click.echo(f"Warning: {warning}", err=True)
 
 
 def path_of_bucket(uri: str) -> str:
@@ -107,6 +115,7 @@ def mount(
             # Masters put a report of the call before the reason, with every option: the reason is its last line.
             raise Unknown(str(error).rstrip().splitlines()[-1]) from error
         click.echo(f"Mounted {without_passwords(ufs_uri)} at {path}")
+        warn_of_options(ufs_uri, wanted)
 
     return run(invocation, words[:1], add if words else list_mounts)
 
@@ -123,8 +132,12 @@ def update_mount(
     wanted = properties_of(properties)
 
     async def change(fs: AsyncFileSystem, path: str) -> None:
+        from pyalluxio.ufs.encryption_options import is_about_encryption
+
         await fs.update_mount(path, read_only=readonly, shared=shared, properties=wanted)
         click.echo(f"Updated mount point options at {path}")
+        if any(map(is_about_encryption, wanted)) and (point := (await fs.mount_table()).get(path)):
+            warn_of_options(point.ufs_uri, wanted)
 
     return run_each(invocation, words, change)
 

@@ -156,7 +156,7 @@ async def _with_s3_options(storage: Storage, conf: Configuration, own_port: int)
 
     from pyalluxio.ufs.objects.object_errors import translated
     from pyalluxio.ufs.s3 import connection
-    from pyalluxio.ufs.s3.settings import of_s3
+    from pyalluxio.ufs.s3.settings import EXPRESS, of_s3
 
     await registry.open(storage.uri, storage.options, conf).close()  # refuses a malformed address
     settings = of_s3(split_uri(storage.uri)[0].partition("://")[2], conf.with_mount_options(storage.options))
@@ -188,7 +188,7 @@ async def _with_s3_options(storage: Storage, conf: Configuration, own_port: int)
         raise
     except Exception as error:  # the refusal of a role
         raise translated(error, settings.place, settings.bucket) from None
-    if not settings.bucket.endswith(connection.EXPRESS):  # each zone has its own address for those
+    if not settings.bucket.endswith(EXPRESS):  # each zone has its own address for those
         options[ENDPOINT] = without_user(address)
     return replace(storage, options=options), lack
 

@@ -25,7 +25,7 @@ import functools
 import hashlib
 import logging
 import re
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from itertools import groupby, islice
 from operator import itemgetter
@@ -116,11 +116,17 @@ class ObjectUfs(Ufs):
 
     async def status(self, path: str) -> UfsStatus | None:
         key = key_of(path)
-        found = await self._file(key, examines=True)
+        if key and key == self._root:
+            return await self.status_without_object(path) or await self._status_of_root_object()
+        found = await self._file(key, self._objects.examine)
         if found is None and not await self._has_below(key) and key:
             return None
         permissions = await self._objects.permissions()
         return _directory_status(_name(key), permissions) if found is None else _file_status(found, permissions)
+
+    async def _status_of_root_object(self) -> UfsStatus | None:
+        found = await self._file(self._root, self._objects.examine)
+        return None if found is None else _file_status(found, await self._objects.permissions())
 
     async def has_file(self, path: str) -> bool:
         return await self._file(key_of(path)) is not None
@@ -277,18 +283,23 @@ class ObjectUfs(Ufs):
                 if name:
                     yield "/".join([*parents, name]), _file_status(found, permissions, name)
 
-    async def _file(self, key: str, *, examines: bool = False) -> Stored | None:
+    async def _file(self, key: str, look_up: Callable[[str], Awaitable[Stored | None]] | None = None) -> Stored | None:
         """Return the object of a file; an empty one above others is a directory."""
         if not key or _CONTROL.search(key):
             return None
-        found = await (self._objects.examine(key) if examines else self._objects.head(key))
+        try:
+            found = await (look_up or self._objects.head)(key)
+        except UfsAccessDenied:
+            if key != self._root:
+                raise
+            return None  # credentials for `team/*` do not cover the key `team`
         if found is not None and not found.length_bytes and await self._has_below(key):
             return None
         return found
 
     async def _needed(self, path: str) -> Stored:
-        key = key_of(path)
-        found = await self._file(key)
+        """Return the source of a rename."""
+        found = await self._file(key_of(path), self._objects.head_for_copy)
         if found is None:
             raise await self._no_file(path)
         return found
@@ -446,7 +457,7 @@ class ObjectUfs(Ufs):
         missing = [key]
         if options.create_parents:
             parent = key.rpartition("/")[0]
-            while parent and not await self._is_directory(parent, path):
+            while parent and missing[-1] != self._root and not await self._is_directory(parent, path):
                 missing.append(parent)
                 parent = parent.rpartition("/")[0]
         else:
@@ -490,7 +501,7 @@ class ObjectUfs(Ufs):
 
     async def _check_parent(self, key: str, path: str) -> None:
         parent = key.rpartition("/")[0]
-        if parent in ("", self._root):
+        if parent in ("", self._root) or key == self._root:
             return
         if await self._file(parent) is not None:
             raise AlreadyExists(f"Cannot make {path}: {parent} is a file.")

@@ -30,6 +30,8 @@ class Stored(Struct, frozen=True, gc=False):
     last_modified_ms: int | None = None
     content_hash: str | None = None
     is_hash_opaque: bool = False  # as in `UfsStatus`; set by listings and `Objects.examine`
+    # What a copy has to ask for to be stored like this object, such as the storage class; None if that is not known.
+    copy_arguments: tuple[tuple[str, str | bool], ...] | None = None
 
 
 class Fetched(Struct, frozen=True):
@@ -76,6 +78,10 @@ class Objects(ABC):
 
     async def examine(self, key: str) -> Stored | None:
         """Return what `head` does, with `is_hash_opaque`; also one request, but it may take more processor time."""
+        return await self.head(key)
+
+    async def head_for_copy(self, key: str) -> Stored | None:
+        """Return what `head` does, with `copy_arguments`. A copy of it then needs no second lookup."""
         return await self.head(key)
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:

@@ -37,6 +37,7 @@ from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import Place, listed, translated
 from pyalluxio.ufs.objects.objects import Fetched, Objects, Page, Permissions, Stored
+from pyalluxio.ufs.objects.packed_objects import PackedReply, is_sign_of_unpacking, is_weak, stored_length
 from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, is_path
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
@@ -135,16 +136,52 @@ class ObstoreObjects(Objects):
         if self._unusual_keys is not None and not is_path(key):
             return await self._unusual_keys.head(key)
         try:
-            request = functools.partial(obstore.head_async, await self._store(), key)
-            return stored(await self._call(self.hedged.send(hedged_requests.HEAD, request), key))
+            return stored((await self._head_with_attributes(key)).meta)
         except UfsFileDoesNotExist:
             return None
 
     async def _head_with_attributes(self, key: str) -> Any:
         """Return obstore's result for an object, without its content. Raises UfsFileDoesNotExist."""
-        only_head: Any = {"head": True}
-        request = functools.partial(obstore.get_async, await self._store(), key, options=only_head)
-        return await self._call(self.hedged.send(hedged_requests.HEAD, request), key)
+        return await self._call(self._read("HEAD", key), key)
+
+    async def _read(self, method: str, key: str, offset: int = 0, end: int | None = None, paid_bytes: int = 0) -> Any:
+        """Return obstore's result for the stored bytes of an object. Raises the errors of the libraries."""
+        options: Any = {"head": True} if method == "HEAD" else {}
+        if offset or end:
+            options["range"] = {"offset": offset} if end is None else (offset, end)
+
+        def send(store: Any) -> Awaitable[Any]:
+            request = functools.partial(obstore.get_async, store, key, options=options)
+            kind = hedged_requests.HEAD if method == "HEAD" else hedged_requests.GET
+            return self.hedged.send(kind, request, length_bytes=paid_bytes)
+
+        try:
+            result = await self._with_store(send)
+        except Exception as error:
+            if is_sign_of_unpacking(error) and (packed := await self._read_packed(method, key, offset, end)):
+                return packed
+            raise
+        if is_weak(result.meta["e_tag"]):
+            return await self._read_packed(method, key, offset, end) or result
+        return result
+
+    async def _with_store(self, send: Callable[[Any], Awaitable[_T]]) -> _T:
+        """Send a request with obstore's store. A service may repeat it with another one."""
+        return await send(await self._store())
+
+    async def _read_packed(self, method: str, key: str, offset: int, end: int | None) -> PackedReply | None:
+        """Repeat a request whose reply seems to be unpacked; None if that does not get the stored bytes either."""
+        byte_range = f"bytes={offset}-{'' if end is None else end - 1}" if offset or end else ""
+        headers, body = await self._send_accepting_gzip(method, key, byte_range)
+        if stored_length(headers) is not None:
+            return PackedReply(key, headers, body, offset, end)
+        if body is not None:
+            body.close()
+        return None
+
+    async def _send_accepting_gzip(self, method: str, key: str, byte_range: str) -> tuple[Mapping[str, str], Any]:
+        """Return the headers and the body for a `PackedReply`; none from a service that never unpacks objects."""
+        return {}, None
 
     async def _page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
         """Return `UnusualKeys.page`."""
@@ -256,19 +293,15 @@ class ObstoreObjects(Objects):
         return reader
 
     async def _open_reader(self, key: str, offset: int, length: int | None, paid_bytes: int = 1) -> _Reader | None:
-        wanted: Any = {"offset": offset} if length is None else (offset, offset + max(length, 1))
-        options: Any = None if not offset and length is None else {"range": wanted}
-        store = await self._store()
+        await self._store()
         try:
-            request = functools.partial(obstore.get_async, store, key, options=options)
-            result = await self.hedged.send(hedged_requests.GET, request, length_bytes=paid_bytes)
-        except FileNotFoundError as error:
+            result = await self._read(
+                "GET", key, offset, None if length is None else offset + max(length, 1), paid_bytes
+            )
+        except Exception as error:
             problem = await self._explained(error, key)
             if isinstance(problem, UfsFileDoesNotExist):
                 return None
-            raise problem from None
-        except Exception as error:
-            problem = await self._explained(error, key)
             found = None if isinstance(problem, ConfigurationError) else await self.head(key)
             if found is not None and offset >= found.length_bytes:  # services reject empty ranges
                 return _Reader(self, found, None)
@@ -359,8 +392,7 @@ class ObstoreObjects(Objects):
             return "create"
         if self.type_name != "gcs":
             return {"e_tag": f'"{condition.content_hash}"'}
-        await self.limiter.request()
-        found = await self._call(obstore.head_async(await self._store(), key), key)
+        found = (await self._head_with_attributes(key)).meta
         condition.check(key, _hash(found["e_tag"]))
         return {name: found[name] for name in ("e_tag", "version") if found[name] is not None}
 

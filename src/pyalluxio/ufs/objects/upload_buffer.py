@@ -32,6 +32,8 @@ class UploadMemory:
 
     def __init__(self) -> None:
         self.buffered_bytes = self.loaded_bytes = 0
+        self.spare_bytes = 0
+        self.spares: dict[SpareParts, None] = {}  # oldest first
         self._waiting: deque[asyncio.Event] = deque()
         self.configure(BYTES_MAX, ())
 
@@ -60,6 +62,11 @@ class UploadMemory:
             self.loaded_bytes -= length
             self._wake()
 
+    def drop_spares(self) -> None:
+        """Free spare parts until they only use memory that no buffer needs."""
+        while self.spares and self.buffered_bytes + self.spare_bytes > self.buffered_bytes_max:
+            next(iter(self.spares)).discard()
+
     def _wake(self) -> None:
         if self._waiting:
             self._waiting[0].set()
@@ -86,6 +93,7 @@ class UploadBuffer:
         if isinstance(file, BytesIO) and memory.buffered_bytes + len(data) <= memory.buffered_bytes_max:
             memory.buffered_bytes += len(data)
             self._held_bytes += len(data)
+            memory.drop_spares()
             file.write(data)
         else:
             with self._explained():
@@ -156,6 +164,34 @@ class UploadBuffer:
                 f"cannot use {self._folder or 'the temporary folder'} instead: {error.strerror}. Make room there, set "
                 f"{FOLDERS} to another folder, or raise {PROPERTY}."
             ) from error
+
+
+class SpareParts:
+    """The sent parts of one upload, in case it has to start again. They are kept while no buffer needs their memory.
+
+    parts  by number; None once any of them is lost
+    """
+
+    def __init__(self) -> None:
+        self.parts: dict[int, bytes] | None = {}
+        self._memory = OF_THIS_PROCESS
+
+    def keep(self, number: int, buffer: UploadBuffer) -> None:
+        """Take over the content of a buffer, and discard that."""
+        file = buffer.rewound()
+        buffer.discard()
+        if self.parts is None or not isinstance(file, BytesIO):
+            self.discard()
+            return
+        self.parts[number] = file.getvalue()
+        self._memory.spare_bytes += len(self.parts[number])
+        self._memory.spares[self] = None
+
+    def discard(self) -> None:
+        """Free all parts, and keep no further ones; may be repeated."""
+        parts, self.parts = self.parts or {}, None
+        self._memory.spare_bytes -= sum(map(len, parts.values()))
+        self._memory.spares.pop(self, None)
 
 
 def _feed(file: BinaryIO, update: Callable[[bytes], object]) -> None:

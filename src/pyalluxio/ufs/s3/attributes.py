@@ -10,6 +10,14 @@ from urllib.parse import quote, urlencode
 from pyalluxio.ufs.attributes import Attributes
 from pyalluxio.ufs.objects import metadata_names
 
+# A copy gets the metadata and the tags of its source, but the bucket's defaults for these.
+_NOT_INHERITED = ("ServerSideEncryption", "SSEKMSKeyId", "BucketKeyEnabled", "StorageClass", "WebsiteRedirectLocation")
+
+
+def copy_arguments_of(reply: Mapping[str, Any]) -> tuple[tuple[str, str | bool], ...]:
+    """Return `Stored.copy_arguments` from the reply to a HEAD request."""
+    return tuple((name, reply[name]) for name in _NOT_INHERITED if reply.get(name))
+
 
 def arguments_of(attributes: Attributes, type_name: str) -> dict[str, Any]:
     """Return the arguments of a request that creates an object, or begins an upload."""

@@ -2,7 +2,7 @@
 
 Amazon decides `If-None-Match: *` and `If-Match` in PutObject, CopyObject and CompleteMultipartUpload. It replies with
 412 if a condition fails, with 404 if `If-Match` finds no object, and with 409 if another write interferes, after which
-the request may be repeated.
+the request may be repeated, but an upload in parts has to start again.
 
 Other services decide some of these, refuse them, ignore the header and replace the object, or fail a condition that
 holds: Ceph 16 does so for every ETag in quotes. So each process tries a kind of condition once, with a hidden object,
@@ -27,11 +27,13 @@ from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.interface import ABSENT, Condition, warn_of_gap
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of
 from pyalluxio.ufs.objects.objects import Objects
-from pyalluxio.ufs.s3.connection import HARMLESS_ATTEMPTS
+from pyalluxio.ufs.s3.handlers import HARMLESS_ATTEMPTS
+from pyalluxio.ufs.s3.multipart import UploadConflict
 
 log = logging.getLogger(__name__)
 
 CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
+_CONFLICTS = ("ConditionalRequestConflict", "OperationAborted")
 
 # Sends a request with botocore, and raises botocore's errors.
 Send = Callable[..., Awaitable[Any]]
@@ -98,6 +100,8 @@ class ConditionalWrites:
             else:
                 return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
+            if operation == "complete_multipart_upload" and code in _CONFLICTS:
+                return await self._after_conflict(key, find_own if was_repeated else None)
             # botocore repeats a request whose reply was lost. The repetition then finds its own object, or no upload.
             # Without a repetition, an equal object is another writer's: think of empty lock files.
             if (code == "NoSuchUpload" or (headers and is_refusal and was_repeated)) and (own := await find_own()):
@@ -122,6 +126,15 @@ class ConditionalWrites:
             if code != "ConditionalRequestConflict" or (pause_s := retry.delay_s()) is None:
                 raise reason
             await asyncio.sleep(pause_s)
+
+    async def _after_conflict(self, key: str, find_own: FindOwn | None) -> str:
+        """Return the content hash if an earlier attempt has completed the upload. Raises UploadConflict."""
+        if find_own is not None and (own := await find_own()):
+            return own
+        raise UploadConflict(
+            f"{self._bucket}/{key} was not stored: the service ended its upload because another request changed that "
+            "key meanwhile. Write it again."
+        )
 
     async def confirmed_hash(self, key: str, reply: Any, find_own: FindOwn) -> str | None:
         """Return the content hash of a stored object. Ceph 16 completes uploads with an empty ETag.

@@ -1,16 +1,17 @@
-"""Connections to a bucket with both libraries, using the same address, region and credentials.
+"""Connections to a bucket with both libraries, which get the same address, region, credentials, network and headers.
 
 botocore finds these in the environment and in `~/.aws`, and passes them to obstore. By itself, obstore would interpret
 the same variables differently, and send requests to another bucket.
+
+A configured region is only the first guess: `AWS_REGION` is often that of the machine. If the service refuses it, or
+refuses credentials that their file no longer has, `corrected` replaces the connections of both libraries together.
 """
 
 from __future__ import annotations
 
 import asyncio
-import base64
 import contextlib
 import functools
-import hashlib
 import json
 import logging
 import os
@@ -23,18 +24,24 @@ from typing import Any
 
 import msgspec
 
+from pyalluxio.conf.masked import shown_address
+from pyalluxio.errors import StorageMisconfigured
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
-from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES
-from pyalluxio.ufs.s3 import listing as s3_listing
-from pyalluxio.ufs.s3.settings import REGION, S3Settings, is_path_style
+from pyalluxio.ufs.s3 import handlers
+from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
+from pyalluxio.ufs.s3.settings import EXPRESS, REGION, S3Settings
 
-HARMLESS_ATTEMPTS = "HarmlessAttempts"
+log = logging.getLogger(__name__)
 
 # obstore requests new credentials when the old ones are valid for at most this time.
 _RENEWED_BEFORE = timedelta(minutes=5)
-# botocore renews its own ten minutes before they expire, so the ones it returns are valid for at least as long.
+# obstore keeps credentials for this time if they are valid for twice as long, else not at all.
 _CREDENTIALS_FOR = timedelta(minutes=5)
-EXPRESS = "--x-s3"  # the suffix of Amazon's directory buckets
+_FROM_FILES = ("shared-credentials-file", "config-file")  # botocore reads these credentials only once
+# Amazon's codes for a wrong region, and for old credentials. The reply to a HEAD has only its status.
+_OTHER_REGION = {"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed", "400"}
+_OTHER_REGION |= {"IllegalLocationConstraintException"}
+CORRECTABLE = frozenset({*_OTHER_REGION, "ExpiredToken", "InvalidToken", "InvalidAccessKeyId"})
 _one_at_a_time = threading.Lock()  # a session is not thread-safe, but its clients are
 
 
@@ -42,29 +49,44 @@ _one_at_a_time = threading.Lock()  # a session is not thread-safe, but its clien
 class Connection:
     """The clients of both libraries.
 
-    store    obstore's
-    client   botocore's
-    patient  botocore's for requests with a reply after the data is copied, which may take minutes
+    store        obstore's
+    client       botocore's
+    patient      botocore's for requests with a reply after the data is copied, which may take minutes
+    settings     with the address and the region that they use
+    credentials  botocore's; None if requests are not signed
     """
 
     store: Any
     client: Any
     patient: Any
+    settings: S3Settings
+    credentials: Any
 
 
 def located(settings: S3Settings) -> S3Settings:
-    """Return the settings with the address of the service, which may be in the environment or `~/.aws/config`."""
-    if settings.endpoint is not None and settings.is_path_style is not None:
-        return settings
-    address = _client(replace(settings, is_anonymous=True), settings.region or REGION, Network("")).meta.endpoint_url
+    """Return the settings with the address of the service, which may be in the environment or `~/.aws/config`.
+
+    An address that names a region accepts no other, so that one replaces the region of the settings.
+    """
+    guess, address = _configured_region(settings) or REGION, settings.endpoint
+    if address is None:
+        address = _client(replace(settings, is_anonymous=True), guess, Network("")).meta.endpoint_url
     style = is_path_style(address) if settings.is_path_style is None else settings.is_path_style
-    return replace(settings, is_path_style=style, place=msgspec.structs.replace(settings.place, address=address))
+    region = settings.region if region_in(address) in (None, guess) else region_in(address)
+    place = msgspec.structs.replace(settings.place, address=address)
+    return replace(settings, region=region, is_path_style=style, place=place)
+
+
+def _configured_region(settings: S3Settings) -> str | None:
+    with _one_at_a_time:
+        return settings.region or _session().get_config_variable("region") or None
 
 
 def has_credentials(settings: S3Settings) -> bool:
     """Return whether the settings or the environment have any; blocks. Raises the errors of botocore."""
     from botocore.exceptions import NoCredentialsError
 
+    _network(settings)  # a role may be requested from a host with a private authority
     try:
         _credentials(settings).get_frozen_credentials()
     except NoCredentialsError:
@@ -83,43 +105,89 @@ def address_and_region(settings: S3Settings) -> tuple[str, str]:
     """
     from botocore.exceptions import ClientError
 
-    with _one_at_a_time:
-        configured = settings.region or _session().get_config_variable("region")
-    once = replace(settings, retries=0, read_timeout_s=2 * CONNECT_TIMEOUT_S)
-    network = _network(settings)
-    client = _client(once, configured or REGION, network)
+    configured = _configured_region(settings)
     try:
-        region = _region_of(client, settings.bucket)
-    except ClientError:  # a refusal without a region; a listing of the mount's own folder may still be allowed
+        region = _ask_region(replace(settings, retries=0, read_timeout_s=2 * CONNECT_TIMEOUT_S))
+    except ClientError:  # the first request for the mount's own folder reports it
+        region = None
+    if not region or (configured and not is_amazon_s3(settings.place.address)):
         region = configured or REGION
-    if configured and "amazonaws.com" not in client.meta.endpoint_url:
-        region = configured
-    return (client if region == client.meta.region_name else _client(once, region, network)).meta.endpoint_url, region
+    settings = located(replace(settings, region=region))
+    url, _ = _address_of(_client(replace(settings, is_anonymous=True), region, Network("")), settings.bucket)
+    # Only the address of the bucket shows that the profile asks for acceleration.
+    address = url.replace(f"//{settings.bucket}.", "//", 1) if ".s3-accelerate." in url else settings.place.address
+    return address, settings.region or region
 
 
 def connect(settings: S3Settings) -> Connection:
-    """Connect to a bucket; blocks, since it requests the region, and perhaps credentials.
+    """Connect to a bucket; blocks, since it may request the region and credentials.
 
     settings  the result of `located`
     """
-    network = _network(settings)
+    if settings.region is None:
+        settings = located(replace(settings, region=_ask_region(settings) or _configured_region(settings) or REGION))
+    region, network = settings.region or REGION, _network(settings)
     credentials = None if settings.is_anonymous else _credentials(settings)
-    client = _client(settings, settings.region or REGION, network)
-    region = settings.region or _region_of(client, settings.bucket)
-    if region != client.meta.region_name:
-        client = _client(settings, region, network)
-    patient = _client(
-        replace(settings, read_timeout_s=max(settings.read_timeout_s, settings.copy_timeout_s)), region, network
-    )
-    return Connection(
-        _obstore(settings, region, _address_of(client, settings.bucket), credentials, network), client, patient
-    )
+    client = _client(settings, region, network)
+    patience_s = max(settings.read_timeout_s, settings.copy_timeout_s)
+    patient = _client(replace(settings, read_timeout_s=patience_s), region, network)
+    store = _obstore(settings, region, _address_of(client, settings.bucket), credentials, network)
+    return Connection(store, client, patient, settings, credentials)
+
+
+def corrected(refused: Connection, code: str) -> Connection:
+    """Return a connection with newer credentials or the bucket's own region, else the refused one; blocks.
+
+    code  of the refusal, one of `CORRECTABLE`
+
+    Raises:   StorageMisconfigured: the endpoint cannot serve the bucket's region.  The errors of botocore.
+    """
+    from botocore.exceptions import ClientError
+
+    settings = refused.settings
+    if _reload_credentials(refused.credentials):
+        log.info("The bucket %s is used with the new credentials in their file.", settings.bucket)
+        return connect(settings)
+    try:
+        region = _region_of(refused.client, settings.bucket) if code in _OTHER_REGION else None
+    except ClientError:  # the first refusal says more
+        return refused
+    if region in (None, settings.region):
+        return refused
+    moved = located(replace(settings, region=region))
+    if moved.region != region:
+        raise StorageMisconfigured(
+            f"The bucket {settings.bucket} is in another region than requested in S3 at "
+            f"{shown_address(moved.place.address)}: set {moved.place.endpoint_key} to an address in {region}."
+        )
+    log.info("The bucket %s is in the region %s, not in %s.", settings.bucket, region, settings.region)
+    return connect(moved)
+
+
+def _reload_credentials(old: Any) -> bool:
+    """Return whether their file has other credentials by now, which new clients then get."""
+    from botocore.session import Session
+
+    if old is None or old.method not in _FROM_FILES:
+        return False
+    new = Session().get_component("credential_provider").get_provider(old.method).load()
+    if new is None or new.get_frozen_credentials() == old.get_frozen_credentials():
+        return False
+    with _one_at_a_time:
+        _session.cache_clear()
+    return True
 
 
 def _network(settings: S3Settings) -> Network:
+    """Return the network of a mount, with one proxy or none for all its hosts: the bucket may have one of its own."""
+    address = settings.place.address
     with _one_at_a_time:
         bundle = os.environ.get("AWS_CA_BUNDLE") or _session().get_scoped_config().get("ca_bundle")
-    return Network.of_environment(settings.place.address, proxy=settings.proxy, aws_bundle=bundle)
+        network = Network.of_environment(address, proxy=settings.proxy, aws_bundle=bundle)
+        if network.authorities:  # for the clients that botocore creates to assume a role
+            _session().set_config_variable("ca_bundle", network.authorities_file())
+    proxy = network.proxy_for(address)
+    return replace(network, proxies={"http": proxy, "https": proxy} if proxy else {}, direct_hosts=())
 
 
 def _client(settings: S3Settings, region: str, network: Network) -> Any:
@@ -127,18 +195,24 @@ def _client(settings: S3Settings, region: str, network: Network) -> Any:
     from botocore import UNSIGNED
     from botocore.config import Config
 
-    proxy = network.proxy_for(network.endpoint)
+    s3: dict[str, Any] = {"addressing_style": "path" if settings.is_path_style else "virtual"}
+    s3["payload_signing_enabled"] = True  # botocore would leave out the SHA-256 of a body that has an MD5
+    variants = {}
+    if settings.endpoint is not None:  # botocore refuses an address together with these settings of a profile
+        s3 |= {"use_accelerate_endpoint": False, "use_dualstack_endpoint": False}
+        variants = {"use_fips_endpoint": False, "use_dualstack_endpoint": False}
     config = Config(
-        signature_version=UNSIGNED if settings.is_anonymous else "s3v4",
+        signature_version=UNSIGNED if settings.is_anonymous else None if _has_sessions(settings) else "s3v4",
         connect_timeout=CONNECT_TIMEOUT_S,
         read_timeout=settings.read_timeout_s,
         max_pool_connections=settings.threads,
         retries={"total_max_attempts": settings.retries + 1, "mode": "standard"},
-        s3={"addressing_style": "path" if settings.is_path_style else "virtual"},
-        proxies={"http": proxy, "https": proxy} if proxy else {},
+        s3=s3,
+        proxies=dict(network.proxies),
         # Compatible services may only support the checksums that they require.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
+        **variants,
     )
     with _one_at_a_time:
         client = _session().create_client(
@@ -150,52 +224,23 @@ def _client(settings: S3Settings, region: str, network: Network) -> Any:
             verify=network.authorities_file(),
             config=config,
         )
-    if not settings.bucket.endswith(EXPRESS):
-        for operation in ("DeleteObjects", "PutObjectTagging"):
-            client.meta.events.register_first(f"request-created.s3.{operation}", _check_by_md5)
-    for operation in ("ListObjects", "ListObjectsV2"):
-        client.meta.events.register(f"before-parse.s3.{operation}", s3_listing.take_objects)
-    client.meta.events.register_first("request-created.s3.PutObject", _send_small_body_at_once)
-    client.meta.events.register_first("needs-retry.s3", _count_harmless_attempts)
+    handlers.register(client.meta.events, settings)
     return client
 
 
-def _count_harmless_attempts(response: Any, caught_exception: Any, request_dict: Any, **_: Any) -> None:
-    """Note in each reply how many earlier attempts certainly did nothing: they were throttled, or never sent."""
-    from botocore.exceptions import ConnectTimeoutError, EndpointConnectionError
-
-    context = request_dict["context"]
-    count = context.get(HARMLESS_ATTEMPTS, 0)
-    if response is None:
-        is_harmless = isinstance(caught_exception, (ConnectTimeoutError, EndpointConnectionError))
-    else:
-        http, parsed = response
-        parsed.setdefault("ResponseMetadata", {})[HARMLESS_ATTEMPTS] = count
-        is_slow_down = parsed.get("Error", {}).get("Code") == "SlowDown"
-        is_harmless = is_slow_down or http.status_code == HTTPStatus.TOO_MANY_REQUESTS
-    context[HARMLESS_ATTEMPTS] = count + is_harmless
+def _has_sessions(settings: S3Settings) -> bool:
+    """Return whether requests are signed with the keys of a session, as Amazon's directory buckets expect."""
+    return settings.bucket.endswith(EXPRESS) and is_amazon_s3(settings.place.address)
 
 
-def _send_small_body_at_once(request: Any, **_: Any) -> None:
-    """Do not wait for "100 Continue": that round trip takes longer than sending a small object in vain."""
-    from botocore.utils import determine_content_length
-
-    if "Expect" in request.headers and (determine_content_length(request.data) or 0) <= SMALL_BYTES:
-        del request.headers["Expect"]
+def _ask_region(settings: S3Settings) -> str | None:
+    return _region_of(_client(settings, _configured_region(settings) or REGION, _network(settings)), settings.bucket)
 
 
-def _check_by_md5(request: Any, **_: Any) -> None:
-    """Replace botocore's checksum by the one that all services support, and some require."""
-    for name in [name for name in request.headers if name.lower().startswith(("x-amz-checksum-", "x-amz-sdk-"))]:
-        del request.headers[name]
-    digest = hashlib.md5(request.data, usedforsecurity=False).digest()
-    request.headers["Content-MD5"] = base64.b64encode(digest).decode()
+def _region_of(client: Any, bucket: str) -> str | None:
+    """Return the region that the service names; None if it has none, or the credentials are only for a folder.
 
-
-def _region_of(client: Any, bucket: str) -> str:
-    """Return the region from the service; the default if the service has none.
-
-    Raises:   the error of the request: a guess would be used until the next start.
+    Raises:   the error of the request.
     """
     from botocore.exceptions import ClientError
 
@@ -212,8 +257,8 @@ def _region_of(client: Any, bucket: str) -> str:
         region = headers.get("x-amz-bucket-region") or answer.get("Error", {}).get("Region")
         if region:
             return str(region)
-        if failure is None:
-            return REGION
+        if failure is None or answer["Error"].get("Code") == "AccessDenied":
+            return None
     assert failure is not None
     raise failure
 
@@ -285,12 +330,14 @@ def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], crede
     expire = isinstance(credentials, RefreshableCredentials)
 
     async def current() -> Any:
+        is_lasting = expire and not credentials.refresh_needed(2 * _CREDENTIALS_FOR.total_seconds())
+        kept_until = datetime.now(UTC) + (_CREDENTIALS_FOR if is_lasting else timedelta())
         keys = await asyncio.to_thread(credentials.get_frozen_credentials)  # may request new ones
         return {
             "access_key_id": keys.access_key,
             "secret_access_key": keys.secret_key,
             "token": keys.token,
-            "expires_at": datetime.now(UTC) + _CREDENTIALS_FOR + _RENEWED_BEFORE if expire else None,
+            "expires_at": kept_until + _RENEWED_BEFORE if expire else None,
         }
 
     endpoint, is_in_path = address
@@ -299,11 +346,11 @@ def _obstore(settings: S3Settings, region: str, address: tuple[str, bool], crede
         # The variable AWS_ENDPOINT_URL_S3 would take precedence over `endpoint`.
         "aws_endpoint_url_s3": endpoint,
         "virtual_hosted_style_request": not is_in_path,
+        # These are also given if they are false, since obstore would take them from variables that botocore ignores.
+        "skip_signature": credentials is None,
+        "request_payer": settings.requester_pays,
+        "s3_express": _has_sessions(settings),
     }
-    if credentials is None:
-        options["skip_signature"] = True
-    if settings.is_encrypted:
-        options["server_side_encryption"] = "AES256"
     return S3Store(
         settings.bucket,
         config=options,

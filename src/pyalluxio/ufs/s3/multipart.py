@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import functools
 import hashlib
 import logging
@@ -28,7 +29,7 @@ from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.obstore_objects import PARTS_AT_ONCE
-from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
+from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
 
 log = logging.getLogger(__name__)
 
@@ -40,10 +41,16 @@ ABORT_WAIT_S = 10.0
 LARGE_PART_BYTES = 64 << 20  # larger ones are uploaded one at a time, which halves the memory
 PART_BYTES_MIN = 5 * MIB  # of all parts but the last
 CHOSEN_PART_BYTES_MAX = 128 * MIB  # a writer's own parts are buffered, too, and the last two delay its end
+SPARE_BYTES_MAX = 64 * MIB  # a longer file does not keep its parts after they are sent
+UPLOADS_MAX = 3  # of a file whose completion meets a conflict each time
 
 COPIED_PARTS_AT_ONCE = 8
 # A copy of thousands of parts may take hours, and must not fail because the service is busy for a while.
 PART_RETRIES = RetryPolicy.counted(4, 2_000, 32_000, growth=4)
+
+
+class UploadConflict(UfsError):
+    """The service has answered a completion with 409. That upload cannot be completed any more; a new one can."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,15 +180,13 @@ def crc_in_base64(crc: int) -> str:
 class S3Requests(Protocol):
     """The requests to one bucket that uploads and copies consist of; `s3.py` sends them."""
 
-    encryption: dict[str, str]
-
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> str | None: ...
-    async def begin_upload(self, key: str, attributes: Attributes) -> str: ...
+    async def begin_upload(self, key: str, attributes: Attributes, source: Stored | None = None) -> str: ...
     async def begin_summed_upload(self, key: str, attributes: Attributes) -> str | None: ...
     async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes: ...
     async def complete_upload(
@@ -202,7 +207,8 @@ class S3Requests(Protocol):
 class S3Writer(UfsWriter):
     """Uploads a file as one object, or in parts if it is larger than a part.
 
-    It keeps the part that is being filled and those that are being uploaded, each in an `UploadBuffer`.
+    It keeps the part that is being filled and those that are being uploaded, each in an `UploadBuffer`. After an
+    `UploadConflict` it starts again if it still has all parts; else its caller has to write the file again.
     """
 
     def __init__(
@@ -216,6 +222,8 @@ class S3Writer(UfsWriter):
         self._buffer = UploadBuffer()
         self._upload_id: str | None = None
         self._parts: list[asyncio.Task[str]] = []
+        self._spare = SpareParts()
+        self._length_bytes = 0
         self._needs_parts = False
         self._sums: PartSums | None = PartSums()  # None once the service turns out not to store them
 
@@ -230,6 +238,9 @@ class S3Writer(UfsWriter):
 
     async def write(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
+        self._length_bytes += len(view)
+        if self._length_bytes > SPARE_BYTES_MAX:
+            self._spare.discard()
         while view:
             size = self._cut.part_bytes(len(self._parts))
             if self._buffer.length == size:  # only when more data follows: a file of one part needs one request
@@ -274,6 +285,7 @@ class S3Writer(UfsWriter):
                 Body=data.rewound(),
                 **summed,
             )
+            self._spare.keep(number, data)
         finally:
             data.discard()
         return str(part["ETag"])
@@ -292,15 +304,32 @@ class S3Writer(UfsWriter):
         if self._is_whole:
             async with self._buffer.loaded() as data:
                 return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
-        tags = await self._all_parts()
-        assert self._upload_id is not None, "the first part has begun it"
-        content_hash = await self._objects.complete_upload(self._key, self._upload_id, tags, condition, self._sums)
+        for uploads_left in reversed(range(UPLOADS_MAX)):
+            tags = await self._all_parts()
+            assert self._upload_id is not None, "the first part has begun it"
+            try:
+                content_hash = await self._objects.complete_upload(
+                    self._key, self._upload_id, tags, condition, self._sums
+                )
+                break
+            except UploadConflict:
+                if not uploads_left or self._spare.parts is None:
+                    raise
+                await self._start_again(self._spare.parts)
         self._upload_id = None
-        await self._objects.tag_upload(self._key, self._attributes)
+        self._spare.discard()
         return content_hash
+
+    async def _start_again(self, parts: dict[int, bytes]) -> None:
+        log.info("%s is uploaded again, since another request has interfered with its completion.", self._key)
+        await self.abort()
+        self._parts, self._spare, self._sums, self._length_bytes = [], SpareParts(), PartSums(), 0
+        for number in sorted(parts):
+            await self.write(parts.pop(number))
 
     async def abort(self) -> None:
         self._buffer.discard()
+        self._spare.discard()
         if self._upload_id is None:
             return
         upload_id, self._upload_id = self._upload_id, None
@@ -369,10 +398,19 @@ async def _require_unchanged(objects: S3Requests, source: Stored) -> None:
 async def _copy_parts(
     objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
 ) -> str | None:
+    for _ in range(UPLOADS_MAX - 1):
+        with contextlib.suppress(UploadConflict):
+            return await _copy_parts_once(objects, limits, source, target, condition)
+    return await _copy_parts_once(objects, limits, source, target, condition)
+
+
+async def _copy_parts_once(
+    objects: S3Requests, limits: PartLimits, source: Stored, target: str, condition: Condition | None
+) -> str | None:
     about, first_bytes = await _about(objects, source)
     cut = limits.of_copy(source.length_bytes, source.content_hash, first_bytes)
     attributes = await objects.attributes_of(source.key, about, with_tags=True)
-    upload_id = await objects.begin_upload(target, attributes)
+    upload_id = await objects.begin_upload(target, attributes, source)
 
     async def copy_part(number: int, begin: int, end: int) -> str:
         part = await objects.ask(

@@ -1,4 +1,4 @@
-"""S3 and compatible services: obstore transfers the data, botocore handles what obstore does not support.
+"""S3 and compatible services: obstore reads the data, botocore writes it and handles what obstore does not support.
 
 That includes keys that end with a slash (the markers of Alluxio 2.9), listings with keys that are not paths (a single
 `a//b` makes obstore's listing fail), copies and uploads in parts, conditions, the owner of the bucket, and encryption.
@@ -12,11 +12,11 @@ import functools
 import logging
 import os
 import re
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import Any
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -28,18 +28,20 @@ from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
-from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES, ObstoreObjects
+from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
+from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.objects.unusual_keys import is_path
-from pyalluxio.ufs.s3.attributes import arguments_of, of_reply
+from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_reply
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
-from pyalluxio.ufs.s3.connection import EXPRESS, Connection, connect, located
+from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
 from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
+from pyalluxio.ufs.s3.handlers import AS_STORED
 from pyalluxio.ufs.s3.listing import PARSED
 from pyalluxio.ufs.s3.multipart import PartSums, S3Writer, copy_object, hash_of_parts
 from pyalluxio.ufs.s3.policy import permission_for
-from pyalluxio.ufs.s3.services import AMAZON, service_at
-from pyalluxio.ufs.s3.settings import S3Settings
+from pyalluxio.ufs.s3.services import Service, service_at
+from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 log = logging.getLogger(__name__)
 
@@ -48,12 +50,12 @@ COMPARED_AT_ONCE = 100  # before they are deleted together
 _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
 # The service replies to these after all data is copied.
 _SLOW = frozenset({"copy_object", "upload_part_copy", "complete_multipart_upload"})
-_MOVED = ("PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException")
 # Four bytes in base64. A checksum of the checksums of parts ends with a dash and their number.
 _CRC32C = re.compile(r"[A-Za-z0-9+/]{6}==")
 _WHOLE_CRC32C = {"ChecksumAlgorithm": "CRC32C", "ChecksumType": "FULL_OBJECT"}
-_FOR_OBSTORE = frozenset({"ContentType", "ServerSideEncryption"})  # it would send `Expires` as user metadata
 _ALL_USERS = ("/global/AllUsers", "/global/AuthenticatedUsers")
+
+_T = TypeVar("_T")
 
 
 class S3Objects(ObstoreObjects):
@@ -65,7 +67,8 @@ class S3Objects(ObstoreObjects):
         self._bucket = settings.bucket
         self.lists_any_prefix = settings.folder_suffix == USUAL and not settings.bucket.endswith(EXPRESS)
         self._connection: Connection | None = None
-        self._service = settings.service or AMAZON
+        self._correcting: asyncio.Future[Connection] | None = None
+        self._service = settings.service or Service()
         self._threads = FairThreads(settings.threads, thread_name_prefix="ufs-s3")
         # Separate threads: otherwise renaming a folder would block all other requests.
         self._slow_threads = FairThreads(settings.threads, thread_name_prefix="ufs-s3-copy")
@@ -76,7 +79,7 @@ class S3Objects(ObstoreObjects):
         self._looked_up_etags = LookedUpEtags()
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
-        self.encryption = {"ServerSideEncryption": "AES256"} if settings.is_encrypted else {}
+        self.encryption = dict(settings.encryption)
         self._writes = ConditionalWrites(self, settings.bucket, self._ask, self._reason, self.encryption)
 
     def marker(self, directory: str) -> str:
@@ -91,7 +94,57 @@ class S3Objects(ObstoreObjects):
         self._service = settings.service or service_at(settings.place.address)
         self._writes.is_trusted = self._service.decides_conditions
         self._connection = connect(settings)
+        self._place = self._connection.settings.place
         return self._connection.store
+
+    async def _store(self) -> Any:
+        return (await self._connected()).store
+
+    async def _connected(self) -> Connection:
+        await super()._store()
+        assert self._connection is not None, "`_connect` creates it"
+        return self._connection
+
+    async def _with_connection(self, send: Callable[[Connection], Awaitable[_T]]) -> _T:
+        """Send a request of either library; once more if its region or credentials were refused and are corrected."""
+        used = await self._connected()
+        try:
+            return await send(used)
+        except Exception as error:
+            if (code := code_of(error)) not in CORRECTABLE:
+                raise
+            if self._connection is used:
+                await self._correct(used, code)
+            if self._connection is used:
+                raise
+        return await send(await self._connected())
+
+    async def _correct(self, refused: Connection, code: str) -> None:
+        """Replace the connection if there is a better one. Requests that fail together share one attempt."""
+        if self._correcting is None or self._correcting.done():
+            self._correcting = asyncio.ensure_future(asyncio.to_thread(corrected, refused, code))
+        connection = await asyncio.shield(self._correcting)
+        if self._connection is refused:
+            self._connection, self._place = connection, connection.settings.place
+
+    async def _with_store(self, send: Callable[[Any], Awaitable[_T]]) -> _T:
+        return await self._with_connection(lambda connection: send(connection.store))
+
+    async def _send_accepting_gzip(self, method: str, key: str, byte_range: str) -> tuple[Mapping[str, str], Any]:
+        arguments = {"Key": key, AS_STORED: True, **({"Range": byte_range} if byte_range else {})}
+        reply = await self._send(f"{method.lower()}_object", **arguments)
+        return _headers_of(reply), reply.get("Body")
+
+    async def head_reply(self, key: str, **arguments: Any) -> Any:
+        """Return botocore's reply to a HEAD, for the object as it is stored. Raises UfsFileDoesNotExist."""
+        try:
+            reply = await self._send("head_object", Key=key, **arguments)
+            if stored_length(_headers_of(reply)) is None:
+                packed = await self._send("head_object", Key=key, **arguments, **{AS_STORED: True})
+                reply = reply if stored_length(_headers_of(packed)) is None else packed
+        except Exception as error:
+            raise await self._explained(error, key) from None
+        return reply
 
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any:
         """Send a request with botocore's client, and return the reply; errors name `key`."""
@@ -101,8 +154,6 @@ class S3Objects(ObstoreObjects):
             raise self._reason(error, key) from None
 
     def _reason(self, error: Exception, key: str) -> AlluxioError:
-        if self._settings.region is None and code_of(error) in _MOVED:
-            self._opening = None  # the next request reads the region again
         permission = permission_for(error) if self.type_name == "s3" else ""
         return translated(error, self._place, f"{self._bucket}/{key}", permission)
 
@@ -121,10 +172,11 @@ class S3Objects(ObstoreObjects):
         return reply
 
     async def _send(self, operation: str, **arguments: Any) -> Any:
-        await self._store()
-        assert self._connection is not None, "`_store` creates it"
+        return await self._with_connection(functools.partial(self._send_once, operation, arguments))
+
+    async def _send_once(self, operation: str, arguments: Mapping[str, Any], connection: Connection) -> Any:
         is_slow = operation in _SLOW
-        client = self._connection.patient if is_slow else self._connection.client
+        client = connection.patient if is_slow else connection.client
         call = functools.partial(getattr(client, operation), Bucket=self._bucket, **arguments)
         threads = self._slow_threads if is_slow else self._threads
         request = functools.partial(asyncio.get_running_loop().run_in_executor, threads, call)
@@ -136,13 +188,28 @@ class S3Objects(ObstoreObjects):
         return await request()
 
     async def _explained(self, error: Exception, key: str) -> Exception:
-        """Return the reason of a failure. A refused HEAD has no body with the reason, so this requests a listing."""
-        if code_of(error) in ("AccessDenied", "400", "PermanentRedirect") and "<Code>" not in str(error):
+        """Return why a read has failed, which may take a listing.
+
+        A refused HEAD has no body with the reason. And a missing object is refused like a forbidden one if the
+        credentials may only list some prefixes.
+        """
+        code = code_of(error)
+        if code in ("AccessDenied", "400", "PermanentRedirect"):
             try:
-                await self.ask("list_objects_v2", key, Prefix=key, MaxKeys=1)
+                if not await self._is_listed(key) and code == "AccessDenied":
+                    return self._reason(FileNotFoundError(), key)
+            except UfsAccessDenied as reason:
+                has_own_reason = "AccessDenied" in str(error)
+                return self._reason(error, key) if has_own_reason else reason
             except AlluxioError as reason:
                 return reason
         return self._reason(error, key)
+
+    async def _is_listed(self, key: str) -> bool:
+        async for page in self._pages(key, delimited=False, page_max=1):
+            if page.objects:
+                return page.objects[0].key == key
+        return False
 
     # --- names -----------------------------------------------------------------------------------------------------
 
@@ -159,15 +226,16 @@ class S3Objects(ObstoreObjects):
         if (is_opaque := self._assumed_opaque()) is not None:
             found = await self.head(key)
             return None if found is None else replace(found, is_hash_opaque=is_opaque)
+        return await self.head_for_copy(key)
+
+    async def head_for_copy(self, key: str) -> Stored | None:
         try:
-            reply = await self._ask("head_object", Key=key)  # obstore does not return the encryption
-        except Exception as error:
-            reason = await self._explained(error, key)
-            if isinstance(reason, UfsFileDoesNotExist):
-                return None
-            raise reason from None
-        found = _headed(key, reply)
+            found = _headed(key, await self.head_reply(key))  # obstore does not return the encryption
+        except UfsFileDoesNotExist:
+            return None
         self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
+        if (are_md5 := self._settings.are_etags_md5) is not None:
+            found = replace(found, is_hash_opaque=not are_md5)
         return None if folder_of(found, self._settings.folder_suffix) else found
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
@@ -179,6 +247,8 @@ class S3Objects(ObstoreObjects):
             found, content, reply = await self._get_start(key, length_max)
         except UfsFileDoesNotExist:
             return None
+        except _MaybeUnpacked:
+            return await super().fetch(key, length_max, with_attributes=with_attributes)
         self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
         if content is not None and self._md5_check.applies_to(found):
 
@@ -196,22 +266,21 @@ class S3Objects(ObstoreObjects):
 
     async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes | None, Any]:
         """Return an object, its content unless that has more than `length_max` bytes, and botocore's reply."""
-        await self._store()
-        assert self._connection is not None, "`_store` creates it"
-        client = self._connection.client
 
-        def get() -> tuple[Stored, bytes | None, Any]:
-            reply = client.get_object(Bucket=self._bucket, Key=key, Range=f"bytes=0-{length_max - 1}")
+        def get(connection: Connection) -> tuple[Stored, bytes | None, Any]:
+            reply = connection.client.get_object(Bucket=self._bucket, Key=key, Range=f"bytes=0-{length_max - 1}")
             with closing(reply["Body"]) as body:
-                total = reply.get("ContentRange", "").rpartition("/")[2]  # none if the service ignores ranges
-                found = _headed(key, {**reply, "ContentLength": int(total)} if total else reply)
+                if stored_length(_headers_of(reply)) is None:
+                    raise _MaybeUnpacked(f"{key} was not sent as it is stored. Read it again.")
+                found = _headed(key, reply)
                 return found, body.read() if found.length_bytes <= length_max else None, reply
 
         await self.limiter.request(1)
         try:
-            found, content, reply = await asyncio.get_running_loop().run_in_executor(self._threads, get)
+            run = asyncio.get_running_loop().run_in_executor
+            found, content, reply = await self._with_connection(lambda connection: run(self._threads, get, connection))
         except Exception as error:
-            raise self._reason(error, key) from None
+            raise await self._explained(error, key) from None
         await self.limiter.transfer(len(content or b"") - 1)
         return found, content, reply
 
@@ -219,7 +288,7 @@ class S3Objects(ObstoreObjects):
         if is_path(key):  # obstore accepts no other keys
             return await super().head(key)
         try:
-            found = await self.ask("head_object", key, Key=key)
+            found = await self.head_reply(key)
         except UfsFileDoesNotExist:
             return None
         return _headed(key, found)
@@ -233,7 +302,10 @@ class S3Objects(ObstoreObjects):
         # The marker of the directory itself is not below the prefix then.
         is_whole = not delimited and page_max > 1
         if prefix and suffix != USUAL and (is_empty or is_whole):
-            own = await self._head(real_key(prefix, suffix))
+            try:
+                own = await self._head(real_key(prefix, suffix))
+            except UfsAccessDenied:  # the credentials are only for what is below the prefix
+                return
             if own is not None and folder_of(own, suffix):
                 yield Page([Stored(prefix, 0)])
 
@@ -269,7 +341,7 @@ class S3Objects(ObstoreObjects):
                 arguments["ContinuationToken"] = found["NextContinuationToken"]
 
     async def writes_opaque_hashes(self, sample: str) -> bool:
-        return not self._settings.is_encrypted and await self._are_opaque([Stored(sample, 1)])
+        return self.encryption.get("ServerSideEncryption") != "AES256" and await self._are_opaque([Stored(sample, 1)])
 
     async def _are_opaque(self, objects: Sequence[Stored]) -> bool:
         """Return whether the ETags of these listed objects are not MD5s."""
@@ -359,7 +431,7 @@ class S3Objects(ObstoreObjects):
 
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         try:
-            reply = await self.ask("head_object", key, Key=key)
+            reply = await self.head_reply(key)
             return _headed(key, reply), await self.attributes_of(key, reply, with_tags=with_tags)
         except UfsFileDoesNotExist:
             return None
@@ -367,9 +439,9 @@ class S3Objects(ObstoreObjects):
     async def checksums(self, key: str) -> UfsChecksums | None:
         try:
             try:
-                reply = await self.ask("head_object", key, Key=key, ChecksumMode="ENABLED")
+                reply = await self.head_reply(key, ChecksumMode="ENABLED")
             except (UfsError, *REFUSALS):  # it needs a right under KMS, and a service may not know it
-                reply = await self.ask("head_object", key, Key=key)
+                reply = await self.head_reply(key)
         except UfsFileDoesNotExist:
             return None
         found = _headed(key, reply)
@@ -416,12 +488,9 @@ class S3Objects(ObstoreObjects):
         if condition is not None:
             await self._store()  # the conditions depend on the service
             return await self._writes.write("put_object", key, condition, find_own, Body=data, **arguments)
-        if key.endswith("/") or len(data) > SMALL_BYTES or not _FOR_OBSTORE.issuperset(arguments):
-            # botocore's timeout applies between two pieces that it sends, obstore's until the reply.
-            own = real_key(key, self._settings.folder_suffix)
-            done = await self.ask("put_object", key, Key=own, Body=data, **arguments)
-            return None if key.endswith("/") else await self._writes.confirmed_hash(key, done, find_own)
-        return await super().put(key, data, attributes=attributes)
+        own = real_key(key, self._settings.folder_suffix)
+        reply = await self.ask("put_object", key, Key=own, Body=data, **arguments)
+        return str(reply["ETag"]).strip('"')
 
     async def create(
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES
@@ -432,9 +501,23 @@ class S3Objects(ObstoreObjects):
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._store()
-        return await copy_object(
-            self, self._service.limits, source, target, condition, can_copy_parts=self._service.copies_parts
-        )
+        if source.copy_arguments is None:
+            source = replace(source, copy_arguments=copy_arguments_of(await self.head_reply(source.key)))
+        own = dict(source.copy_arguments or ())
+
+        def copy_with(arguments: Mapping[str, Any]) -> Awaitable[str | None]:
+            service, described = self._service, replace(source, copy_arguments=tuple(arguments.items()))
+            return copy_object(self, service.limits, described, target, condition, can_copy_parts=service.copies_parts)
+
+        if has_opaque_etag(own):  # its KMS key decides who can read it, so no other may take its place
+            return await copy_with(own)
+        try:
+            return await copy_with(own | self.encryption)
+        except (UfsAccessDenied, NotOffered):
+            # Amazon reports AES256 for all other objects, also in a bucket whose policy has come to demand KMS.
+            if self.encryption or not own.pop("ServerSideEncryption", None):
+                raise
+        return await copy_with(own)
 
     async def copy_whole(
         self, source: Stored, target: str, condition: Condition | None, **arguments: Any
@@ -445,7 +528,7 @@ class S3Objects(ObstoreObjects):
             there = await self.head(target)
             return there.content_hash if there is not None and await self.is_copy(source, there) else None
 
-        arguments |= {"CopySource": self.place_of(source.key), **self.encryption}
+        arguments |= {"CopySource": self.place_of(source.key), **dict(source.copy_arguments or ())}
         if condition is not None:
             return await self._writes.write("copy_object", target, condition, find_own, **arguments)
         reply = await self.ask("copy_object", source.key, Key=target, **arguments)
@@ -455,9 +538,13 @@ class S3Objects(ObstoreObjects):
         """Return an object's location as the source of a copy."""
         return {"Bucket": self._bucket, "Key": key}
 
-    async def begin_upload(self, key: str, attributes: Attributes = NO_ATTRIBUTES) -> str:
-        """Return the id of an upload in parts, which is billed until it is completed or aborted."""
-        arguments = arguments_of(attributes, self.type_name) | self.encryption
+    async def begin_upload(self, key: str, attributes: Attributes = NO_ATTRIBUTES, source: Stored | None = None) -> str:
+        """Return the id of an upload in parts, which is billed until it is completed or aborted.
+
+        source  the object that it copies
+        """
+        arguments = arguments_of(attributes, self.type_name)
+        arguments.update(self.encryption if source is None else source.copy_arguments or ())
         begun = await self.ask("create_multipart_upload", key, Key=key, **arguments)
         return str(begun["UploadId"])
 
@@ -540,6 +627,15 @@ class _Refused(Exception):
         self.response = {"Error": failure}
 
 
+class _MaybeUnpacked(UfsError):
+    """A reply may have other bytes than those that are stored; see `packed_objects.py`."""
+
+
+def _headers_of(reply: Any) -> Mapping[str, str]:
+    headers: Mapping[str, str] = reply["ResponseMetadata"]["HTTPHeaders"]
+    return headers
+
+
 def _length_of(body: Any) -> int:
     """Return the length of bytes, or of a file that is sent from its beginning."""
     if not hasattr(body, "seek"):
@@ -560,11 +656,12 @@ def _listed(item: Any) -> Stored:
 
 
 def _headed(key: str, reply: Any) -> Stored:
-    if "ContentLength" not in reply:
+    length_bytes = stored_length(_headers_of(reply)) or reply.get("ContentLength")
+    if length_bytes is None:
         raise UfsError(f"The reply to a HEAD of {key} has no length: check that the endpoint is an S3 service.")
     # Like obstore, this accepts a reply without a time.
-    item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": reply["ContentLength"]}
-    return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply))
+    item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": length_bytes}
+    return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply), copy_arguments=copy_arguments_of(reply))
 
 
 def _crc32c(reply: Any) -> str:

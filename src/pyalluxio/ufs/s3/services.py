@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from urllib.parse import urlsplit
 
+from pyalluxio.ufs.s3.addresses import host_of, is_amazon_s3
 from pyalluxio.ufs.s3.multipart import MIB, Cut, PartLimits
 
 
@@ -26,11 +26,9 @@ class Service:
     tags_uploads: bool = False
 
 
-AMAZON = Service()
+# https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
+AMAZON = Service(deletes_by_version=True, decides_conditions=True)
 _OTHERS = {
-    # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-    ".amazonaws.com": Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True),
-    ".amazonaws.com.cn": Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True),
     # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
     # 64 MiB allow a file of unknown length to have 671 GB.
     ".r2.cloudflarestorage.com": Service(PartLimits(streamed=Cut(64 * MIB), copied_max_bytes=(5 << 30) - 5 * MIB)),
@@ -41,5 +39,6 @@ _OTHERS = {
 
 def service_at(address: str) -> Service:
     """Return the properties of the service at `https://host:port`."""
-    host = f".{urlsplit(address).hostname or ''}"
-    return next((service for ending, service in _OTHERS.items() if host.endswith(ending)), AMAZON)
+    if is_amazon_s3(address):
+        return AMAZON
+    return next((service for ending, service in _OTHERS.items() if f".{host_of(address)}".endswith(ending)), Service())

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.masked import without_user
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.ufs import encryption_options
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.objects import Permissions
+from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
 from pyalluxio.ufs.s3.services import Service
 
 COPY_TIMEOUT_S = 900.0  # MinIO and others reply after everything is copied: 5 GiB, at 6 MB/s or more
@@ -20,10 +21,9 @@ REGION = "us-east-1"
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 _KEYS = "s3a.accessKeyId and s3a.secretKey"
 _KEYS_OF_ENVIRONMENT = f"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile in ~/.aws, or {_KEYS}"
-_AMAZON = re.compile(r"(?:^|[./])s3[.-](?:dualstack\.)?([a-z0-9-]+)\.amazonaws\.com")
-_HOST_STYLE_ONLY = (".aliyuncs.com",)
+EXPRESS = "--x-s3"  # the suffix of Amazon's directory buckets
 _IS_MD5 = "alluxio.underfs.object.store.etag.is.md5"
-_ENCRYPTION_OF_HADOOP = ("fs.s3a.encryption.algorithm", "fs.s3a.server-side-encryption-algorithm")
+_REQUESTER_PAYS = "alluxio.underfs.s3.requester.pays.enabled"
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,13 +31,14 @@ class S3Settings:
     """One bucket, its service, and the credentials.
 
     endpoint       None: Amazon's own, or the one in the environment or `~/.aws/config`
-    region         None: requested from the service
+    region         the first to try; None: requested from the service
     is_path_style  the bucket's name is in the path, not in the host name; None: that depends on the endpoint
     access_key     None: the credentials of the environment, of `~/.aws`, of the container or of the machine
     service        None: the known properties of the one at the endpoint
     folder_suffix  ending of the empty objects that keep folders
     are_etags_md5  None: that depends on the encryption, which the service is asked for
     expects_kms    the options say that the objects are encrypted with KMS or a customer's key
+    encryption     botocore's arguments for new objects
     is_anonymous   requests are not signed
     """
 
@@ -55,8 +56,9 @@ class S3Settings:
     copy_timeout_s: float = COPY_TIMEOUT_S
     retries: int = RETRIES
     threads: int = 20
-    proxy: str | None = None
-    is_encrypted: bool = False
+    proxy: str | None = field(default=None, repr=False)
+    encryption: Mapping[str, str] = field(default_factory=dict)
+    requester_pays: bool = False
     lists_by_v1: bool = False
     deletes_in_bulk: bool = True
     inherits_acl: bool = True
@@ -78,8 +80,9 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
     region = conf.text_or_none(key + "region") or conf.text_or_none(key + "endpoint.region")
     region = region or os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")
     if not region and endpoint:
-        amazon = _AMAZON.search(endpoint)
-        region = amazon[1] if amazon else REGION
+        region = region_in(endpoint) if is_amazon_s3(endpoint) else REGION
+    about_encryption = encryption_settings(conf)
+    encryption = {"ServerSideEncryption": "AES256"} if conf.boolean(key + "server.side.encryption.enabled") else {}
     host, port = conf.text_or_none(key + "proxy.host"), conf.text_or_none(key + "proxy.port")
     retries = conf.text_or_none(key + "max.error.retry")
     access_key, secret_key = _credentials(conf, "s3a.accessKeyId", "s3a.secretKey")
@@ -104,7 +107,8 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
         retries=RETRIES if retries is None else conf.integer(key + "max.error.retry"),
         threads=conf.integer(key + "admin.threads.max"),
         proxy=f"http://{host}:{port or 80}" if host else None,
-        is_encrypted=conf.boolean(key + "server.side.encryption.enabled"),
+        encryption=encryption | encryption_options.s3_arguments(bucket, about_encryption),
+        requester_pays=_requester_pays(conf),
         lists_by_v1=conf.boolean(key + "list.objects.v1"),
         deletes_in_bulk=conf.boolean(key + "bulk.delete.enabled"),
         inherits_acl=conf.boolean(key + "inherit.acl"),
@@ -112,10 +116,7 @@ def of_s3(bucket: str, conf: Configuration) -> S3Settings:
         permissions=Permissions("", "", mode(conf, key + "default.mode")),
         folder_suffix=folder_suffix(conf, key + "directory.suffix"),
         are_etags_md5=conf.boolean(_IS_MD5) if conf.text_or_none(_IS_MD5) else None,
-        expects_kms=any(
-            (conf.text_or_none(name) or "").upper() in ("SSE-KMS", "DSSE-KMS", "SSE-C")
-            for name in _ENCRYPTION_OF_HADOOP
-        ),
+        expects_kms=encryption_options.algorithm_of(bucket, about_encryption) in ("SSE-KMS", "DSSE-KMS", "SSE-C"),
         is_anonymous=conf.boolean(ANONYMOUS),
     )
 
@@ -140,6 +141,12 @@ def of_gcs(bucket: str, conf: Configuration) -> S3Settings:
         permissions=Permissions("", "", mode(conf, "alluxio.underfs.gcs.default.mode")),
         folder_suffix=folder_suffix(conf, "alluxio.underfs.gcs.directory.suffix"),
     )
+
+
+def encryption_settings(conf: Configuration) -> dict[str, str]:
+    """Return the options and properties that are about encryption."""
+    names = filter(encryption_options.is_about_encryption, conf.settings())
+    return {name: conf.text_or_none(name) or "" for name in names}
 
 
 def gcs_endpoint(conf: Configuration) -> str:
@@ -193,10 +200,9 @@ def _path_style(conf: Configuration, endpoint: str | None) -> bool | None:
     return None if endpoint is None else is_path_style(endpoint)
 
 
-def is_path_style(endpoint: str) -> bool:
-    """Return whether a service expects the bucket in the path, unless the user has set it.
-
-    Source:   2.9 puts it into the host name unless `disable.dns.buckets` is true; differs: only for Amazon and services
-              that require it, since few others have such host names.
-    """
-    return "amazonaws.com" not in endpoint and not endpoint.endswith(_HOST_STYLE_ONLY)
+def _requester_pays(conf: Configuration) -> bool:
+    """Return whether the mount accepts the charges; Hadoop's option and the variable of other tools count, too."""
+    if conf.is_set_by_user(_REQUESTER_PAYS):
+        return conf.boolean(_REQUESTER_PAYS)
+    text = conf.text_or_none("fs.s3a.requester.pays.enabled") or os.environ.get("AWS_REQUEST_PAYER", "")
+    return text.lower() in ("true", "requester")
