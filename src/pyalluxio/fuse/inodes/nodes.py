@@ -29,11 +29,12 @@ class Node:
     is_deleted  it was unlinked or replaced through this mount
     last_parent the directory that it is in, or was in before it was detached
     was_listed  a program has read the directory
+    was_read    the cluster has delivered bytes of this version, which the kernel may still have
     """
 
     __slots__ = (
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
-        *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed"),
+        *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -51,7 +52,7 @@ class Node:
         self._lookups = 0
         self.handles = 0
         self._is_dirty = False
-        self.is_deleted = self.was_listed = False
+        self.is_deleted = self.was_listed = self.was_read = False
 
     @property
     def lookups(self) -> int:

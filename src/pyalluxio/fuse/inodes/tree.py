@@ -7,6 +7,7 @@ import errno
 import os
 import stat
 from time import monotonic, time
+from typing import Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
@@ -82,7 +83,7 @@ class Tree:
 
     def note_open(self, status: FileInfo) -> None:
         """Note that a program has opened a file for reading."""
-        if _is_cold(status):
+        if is_cold(status):
             self._expected_reads = EXPECTED_READS
 
     def note_link(self, node: Node, source: Node) -> None:
@@ -94,10 +95,10 @@ class Tree:
         """Return the path of a name in a directory."""
         return paths.join(self.nodes.path(parent), name)
 
-    async def status(self, path: str, *, confirm_absence: bool = False, will_read: bool = False) -> FileInfo | None:
-        """Return the master's status of a path; None if it does not exist."""
+    async def status(self, path: str, **options: Any) -> FileInfo | None:
+        """Return the master's status of a path, with the options of `get_status`; None if it does not exist."""
         try:
-            status = await self.fs.get_status(path, confirm_absence=confirm_absence, will_read=will_read)
+            status = await self.fs.get_status(path, **options)
         except (NotFound, NotDirectory):
             return None
         return await self.links.cleared(status) if is_unclear(status) else status
@@ -113,7 +114,7 @@ class Tree:
             return self._learn(parent, name, listed, run.asked.at_s)
         will_read = self._expected_reads > 0
         status = await self.status(self.path_in(parent, name), confirm_absence=confirm_absence, will_read=will_read)
-        if status is not None and _is_cold(status):
+        if status is not None and is_cold(status):
             self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
             await self._read_ahead(run, parent, name)
@@ -147,10 +148,10 @@ class Tree:
         read_since_ms = time() * 1000 - settings.access_precision_ms if records_access else 0
         return self.statuses.find(node, path, monotonic() - timeout_s, read_since_ms)
 
-    async def refresh(self, node: Node) -> None:
+    async def refresh(self, node: Node, *, asks_storage: bool = False) -> None:
         """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
         asked_s, path = monotonic(), self.nodes.path(node)
-        status = await self.status(path)
+        status = await self.status(path, sync_interval_ms=0 if asks_storage else None)
         if not self.nodes.update(node, status and Attributes.of(status), asked_s):
             if node is self.nodes.root:
                 raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")
@@ -202,5 +203,6 @@ class Tree:
         return READ_BUFFER_BYTES if is_large and not self.options.direct_io else TRANSFER_BYTES_MAX
 
 
-def _is_cold(status: FileInfo) -> bool:
+def is_cold(status: FileInfo) -> bool:
+    """Return whether no worker has the first block of a file."""
     return bool(status.blocks) and not status.blocks[0].locations

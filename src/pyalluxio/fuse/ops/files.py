@@ -105,6 +105,7 @@ class Files:
                 file = tree.status_to_open(node) or await self._open_reader(node)
             draft = self._join_draft(node) if is_writing(flags) else None
             reading = Reading(tree, node, file, follows=draft is None)
+            await reading.confirm_version()
             handle_id = self._add(Handle(node, reading, draft, tree.acting, pid, [], set()))
             if draft is not None and flags & os.O_TRUNC:
                 try:
@@ -282,6 +283,7 @@ class Files:
             self._require_own(node, writes=False)
             await draft.commit()
         reading = Reading(self._tree, node, await self._open_reader(node))
+        await reading.confirm_version()
 
         async def fill(writer: AsyncFileWriter) -> None:
             for offset in range(0, node.attributes.size_bytes, CHUNK_BYTES):
@@ -371,7 +373,8 @@ class Files:
     async def _check_writable(self, node: Node, *, replaces: bool, reads: bool = False) -> None:
         """Refuse what the commit would: many programs ignore an error of `close`."""
         tree = self._tree
-        await tree.refresh(node)
+        # Changes of a version that another program has replaced could not be stored.
+        await tree.refresh(node, asks_storage=not replaces and bool(node.attributes.ufs_fingerprint))
         path = tree.nodes.path(node)
         if not node.attributes.is_complete and not node.is_dirty and not replaces:
             raise Refused(errno.EBUSY, f"{path} is incomplete: another client is writing it, or its writer died.")

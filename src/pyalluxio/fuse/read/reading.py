@@ -2,6 +2,10 @@
 
 The client joins the kernel's requests into runs and reads ahead for them (`client/read/runs.py`). The kernel reads
 ahead, too, so the client's read-ahead is shortened by the kernel's.
+
+Only a read shows whether the under storage still has the version that the master knows. By then the program has its
+descriptor and the old length, so neither that version nor the new one can be served. An open that fails with ESTALE,
+however, is repeated by the kernel with a new lookup. So the first read of an uncached file is a part of its open.
 """
 
 from __future__ import annotations
@@ -9,17 +13,30 @@ from __future__ import annotations
 import asyncio
 
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
-from pyalluxio.errors import AlluxioError, FileIncomplete, InvalidArgument, NotFound, OutOfRange
+from pyalluxio.errors import (
+    AlluxioError,
+    FileIncomplete,
+    InvalidArgument,
+    IsDirectory,
+    NotDirectory,
+    NotFound,
+    OutOfRange,
+)
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
-from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.inodes.tree import Tree, is_cold
 from pyalluxio.fuse.kernel import device
-from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
 
 # How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
 FINDS_MAX = 3
+# An open reads one page of a worker. It waits only so long for it: during an outage, other pages may be cached.
+START_BYTES, START_WAIT_S = 128 << 10, 3.0
+# FileIncomplete is about its next version.
+_PATH_CHANGED = (NotFound, OutOfRange, FileIncomplete, IsDirectory, NotDirectory)
 
 
 class Reading:
@@ -41,14 +58,46 @@ class Reading:
         if self._file is not None:
             self._allow_for_kernel(self._file)
         self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
+        self._start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
+        self._start_file_id = node.attributes.file_id
 
     @property
     def status(self) -> FileInfo | None:
         """That with which the file was opened; None if its first read will ask the master."""
         return self._status if self._file is None else self._file.version
 
+    async def confirm_version(self) -> None:
+        """Read the start of a file that is being opened, if only the under storage has it.
+
+        Raises ESTALE if its path has another file now, or none, and is closed then. Other errors are left to the reads.
+        """
+        status = self.status
+        if self._node.was_read or status is None or not (status.is_persisted and is_cold(status)):
+            return
+        start = self._start = quiet_task(self._read_anywhere(0, START_BYTES))
+        try:
+            await asyncio.wait([start], timeout=START_WAIT_S)
+            if start.done() and isinstance(error := start.exception(), Refused) and is_stale(error):
+                await self._tree.refresh(self._node)
+        except BaseException:
+            await self.close()
+            raise
+
     async def read(self, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file."""
+        start, end = self._start, min(offset + count, self._node.attributes.size_bytes)
+        if start is None or offset >= START_BYTES or (start.done() and start.exception()):
+            return await self._read_anywhere(offset, count)
+        first = await asyncio.shield(start)
+        if end >= len(first):
+            self._start = None
+        is_within = end <= len(first)
+        rest = b"" if is_within else await self._read_anywhere(len(first), end - len(first))
+        if self._node.attributes.file_id != self._start_file_id:  # this mount has stored a new version
+            return await self._read_anywhere(offset, count)
+        return first[offset:end] if is_within else b"".join((first[offset:], rest))
+
+    async def _read_anywhere(self, offset: int, count: int) -> bytes | memoryview:
         finds_left = FINDS_MAX if self._follows else 0
         while True:
             file_id, find_count = self._node.attributes.file_id, self._find_count
@@ -58,8 +107,7 @@ class Reading:
                 self._tree.statuses.drop(self._node.id)
                 if self._node.attributes.file_id != file_id:
                     continue  # this mount has stored a new version meanwhile
-                # FileIncomplete is about its next version.
-                if find_count == self._find_count and not isinstance(error, NotFound | OutOfRange | FileIncomplete):
+                if find_count == self._find_count and not isinstance(error, _PATH_CHANGED):
                     raise
                 if not finds_left or not await self._find(find_count):
                     raise self._replaced() from error
@@ -67,6 +115,12 @@ class Reading:
 
     async def close(self) -> None:
         """Release the blocks and streams."""
+        start, self._start = self._start, None
+        if start is not None and start.cancel():
+            await asyncio.wait([start])
+        await self._close_file()
+
+    async def _close_file(self) -> None:
         file, self._file = self._file, None
         if file is not None:
             if file.has_failed_over:
@@ -85,8 +139,9 @@ class Reading:
             raise OutOfRange(status.path) from None  # another read has found it replaced, and has closed it
         # A reader that has returned nothing yet moves on to a new version by itself.
         if file.version is not status and not Attributes.of(status).is_same_file(Attributes.of(file.version)):
-            await self.close()
+            await self._close_file()
             raise OutOfRange(status.path)
+        self._node.was_read = True
         return data
 
     async def _opened(self) -> AsyncFileReader:
@@ -99,7 +154,7 @@ class Reading:
         is_of_node = file is not None and file.version.file_id == node.attributes.file_id
         if file is not None and is_of_node and path in (None, file.version.path, self._left_path):
             return file
-        await self.close()
+        await self._close_file()
         if path is None:
             raise OutOfRange(node.name)
         file = await self._tree.fs.open_file(path)

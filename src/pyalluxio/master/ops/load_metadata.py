@@ -210,6 +210,9 @@ def problem_of(name: str, status: FoundStatus, options: LoadOptions) -> str | No
 def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, options: LoadOptions) -> Inode:
     """Create and return the inode of a path that only exists in the under storage."""
     mount = context.mounts.mount_of(path)
+    # A name that an earlier listing has lacked is new. Python's imports, for one, list again only if this time changes.
+    if parent.direct_children_loaded and inode_of(context.tx, parent.id).last_modified_ms < context.now_ms:
+        context.emit(UpdateInodeEntry(id=parent.id, last_modification_time_ms=context.now_ms))
     if status.is_directory:
         inode_id = _add_directory(context, parent, path, status, mount, options)
     else:

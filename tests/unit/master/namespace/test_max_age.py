@@ -366,6 +366,21 @@ async def test_deletes_renames_and_creations_go_by_young_answers() -> None:
         assert await master.names("/there") == ["/there/new", "/there/newest", "/there/old"]
 
 
+@pytest.mark.parametrize(("change", "key"), [("store", "d/new"), ("store", "d/new/f"), ("remove", "d/f")])
+async def test_the_time_of_a_folder_follows_its_names(change: str, key: str) -> None:
+    """Python's imports and many watchers list a folder again only when its time has changed."""
+    bucket = MemoryBucket(["d/f", "d/g"])
+    async with bucket.disk().master() as master:
+        first_ms = (await master.status("/d")).lastModificationTimeMs
+        master.clock.ms += 1000
+        await master.names("/d")
+        master.clock.ms += 60_000
+        assert (await master.status("/d")).lastModificationTimeMs == first_ms
+        getattr(bucket, change)(key)
+        master.clock.ms += 60_000
+        assert (await master.status("/d")).lastModificationTimeMs > first_ms
+
+
 async def test_a_deletion_does_not_miss_an_object_that_has_just_appeared() -> None:
     """The caller would take "does not exist" for success, and the object would stay."""
     bucket = MemoryBucket(["d/old", "tree/old"])

@@ -288,6 +288,8 @@ class Revalidation:
                     await self._list_for_name(subject.path, subject.parent, top, wanted, ages, since_s)
                 elif (tree := self._use(subject.path, top, ages, now_s, NEVER_S)) is not None:
                     await self._wait_for_sweep(tree, subject.path, top, since_s)
+                elif inode is not None and inode.direct_children_loaded and ages.may_reuse and not ages.is_interval:
+                    await self._list_for_time(subject.path, inode, wanted, since_s)
                 continue
             check_count += 1
             checked = path if inode is None else subject.path
@@ -358,6 +360,14 @@ class Revalidation:
             return
         folder.listed_s = self.now_s()
         after = "" if is_small else just_before(paths.name(path))
+        await self._try_page(directory, after, wanted, since_s)
+
+    async def _list_for_time(self, path: str, directory: Inode, wanted: Wanted, since_s: float) -> None:
+        """Confirm a small folder by its listing: that is one request instead of two, and new names change its time."""
+        if directory.child_count < FULL_PAGE and self._storage_lists_pages(path):
+            await self._try_page(path, "", wanted, since_s)
+
+    async def _try_page(self, directory: str, after: str, wanted: Wanted, since_s: float) -> None:
         try:
             await self._list(directory, after, wanted, since_s, recursive=False, is_whole=False)
         except StorageFailed as error:
