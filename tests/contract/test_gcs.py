@@ -7,30 +7,30 @@ from __future__ import annotations
 
 import base64
 import functools
-import hashlib
-from collections.abc import AsyncIterator, Awaitable, Callable
+import json
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from urllib.parse import parse_qsl, quote, urlencode, urlsplit
+from types import SimpleNamespace
+from typing import Any
+from urllib.parse import urlsplit
 
+import jwt
 import pytest
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.hazmat.primitives import serialization
+from tests.support.certificates import Authority
 from tests.support.storage.contract import UfsContract, put
 from tests.support.storage.gcs_account import rsa_key, write_account
 from tests.support.storage.google import google
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
-from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 from pyalluxio import ufs
-from pyalluxio.conf import Configuration
-from pyalluxio.errors import UfsError, UfsFileDoesNotExist
+from pyalluxio.errors import StorageMisconfigured, UfsError, UfsFileDoesNotExist
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, Ufs
-from pyalluxio.ufs.gcs.gcs import GcsObjects
-from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import UnsortedListing
-from pyalluxio.ufs.objects.object_errors import NotOffered
+from pyalluxio.ufs.objects import tokens
 from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
 from pyalluxio.wire.blocks.checksums import crc32c
 
@@ -124,34 +124,14 @@ async def test_folders_of_alluxio(s3: S3Server, options: dict[str, str]) -> None
     assert s3.keys(bucket) == []
 
 
-async def test_a_tree_is_one_listing_from_any_key(
-    s3: S3Server, options: dict[str, str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_tree_is_one_listing_from_any_key(s3: S3Server, google: OddService, options: dict[str, str]) -> None:
     """A request for each folder, from its start, would make revalidations and pages after `start-after` expensive."""
     bucket = s3.new_bucket()
     s3.put_many(bucket, (f"{number}/f" for number in range(5)))
     store = ufs.open(f"gs://{bucket}", options)
-    asked: list[dict[str, str]] = []
-    signed = GcsRequests._signed
-
-    def sign(self: GcsRequests, method: str, key: str, query: dict[str, str]) -> str:
-        asked.append(query)
-        return signed(self, method, key, query)
-
-    async def positions() -> list[str]:
-        return [at async for page in store.tree(f"gs://{bucket}", after="2/f") for at, _ in page.entries]
-
-    monkeypatch.setattr(GcsRequests, "_signed", sign)
-    assert await positions() == ["3/", "3/f", "4/", "4/f"]
-    assert [query["start-after"] for query in asked] == ["2/f"]
-
-    def refuse(*_: object) -> str:
-        raise NotOffered("These credentials cannot sign URLs.")
-
-    monkeypatch.setattr(GcsRequests, "_signed", refuse)
-    with pytest.raises(UnsortedListing):
-        await positions()
-    assert await positions() == ["3/", "3/f", "4/", "4/f"]
+    positions = [at async for page in store.tree(f"gs://{bucket}", after="2/f") for at, _ in page.entries]
+    assert positions == ["3/", "3/f", "4/", "4/f"]
+    assert [request.query["start-after"] for request in google.seen(lambda one: bucket in one.path)] == ["2/f"]
     await store.close()
 
 
@@ -177,19 +157,138 @@ async def test_keys_of_other_programs(
     await store.close()
 
 
-def test_addresses_are_signed_with_what_they_ask_for(options: dict[str, str]) -> None:
-    """No emulator checks a signature, and Google refuses an address with anything in it that was not signed."""
-    conf = Configuration().with_mount_options({**options, "fs.gs.storage.root.url": "https://storage.googleapis.com"})
-    requests = GcsObjects("bucket", conf)._keys
-    address = urlsplit(requests._signed("GET", "a//b c", {"prefix": "d//e f+g", "delimiter": "/"}))
-    assert address.path == "/bucket/a//b%20c"
-    fields = dict(parse_qsl(address.query))
-    assert (fields["prefix"], fields["delimiter"], address.fragment) == ("d//e f+g", "/", "")
-    signature = bytes.fromhex(fields.pop("X-Goog-Signature"))
-    query = urlencode(sorted(fields.items()), quote_via=quote, safe="")
-    request = f"GET\n{address.path}\n{query}\nhost:storage.googleapis.com\n\nhost\nUNSIGNED-PAYLOAD"
-    scope = fields["X-Goog-Credential"].partition("/")[2]
-    text = f"GOOG4-RSA-SHA256\n{fields['X-Goog-Date']}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-    key = serialization.load_pem_private_key(rsa_key().encode(), None)
-    assert isinstance(key, rsa.RSAPrivateKey)
-    key.public_key().verify(signature, text.encode(), padding.PKCS1v15(), hashes.SHA256())
+@pytest.fixture
+def odd(google: OddService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[OddService]:
+    """The service, which is also the metadata service of a machine without other credentials."""
+    for name in [name for name in os.environ if name.startswith(("GOOGLE_", "SERVICE_ACCOUNT"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    authority = Authority(tmp_path)
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+    with odd_service(google.endpoint, tls=authority.issue("service", "127.0.0.1")) as service:
+        for name in ("GCE_METADATA_HOST", "GCE_METADATA_IP"):
+            monkeypatch.setenv(name, urlsplit(service.endpoint).netloc)
+        yield service
+
+
+def is_login(request: Request) -> bool:
+    return request.path.endswith("/token")
+
+
+def token(text: str, lifetime_s: float = 3600) -> Answer:
+    return Answer(200, json.dumps({"access_token": text, "expires_in": lifetime_s}).encode())
+
+
+def federation(folder: Path, endpoint: str, **more: str) -> str:
+    """Return the file that gcloud writes for a workload identity pool."""
+    (folder / "jwt").write_text("of-the-pod")
+    described = {
+        "type": "external_account",
+        "audience": "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/p/providers/k",
+        "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
+        "token_url": f"{endpoint}/v1/token",
+        "credential_source": {"file": str(folder / "jwt")},
+    }
+    (folder / "pool.json").write_text(json.dumps(described | more))
+    return str(folder / "pool.json")
+
+
+@pytest.mark.parametrize("kind", ["machine", "federated", "impersonating"])
+async def test_credentials_that_cannot_sign(
+    s3: S3Server, odd: OddService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
+) -> None:
+    """Without the right to signBlob, renames and `rm -R` stopped at the first marker. Federation did not work."""
+    endpoint = odd.endpoint.replace("http:", "https:")
+    account = f"{endpoint}/v1/projects/-/serviceAccounts/a@example.com:generateAccessToken"
+    more = {"service_account_impersonation_url": account} if kind == "impersonating" else {}
+    if kind != "machine":
+        monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", federation(tmp_path, endpoint, **more))
+    granted = json.dumps({"accessToken": "right", "expireTime": "2099-01-01T00:00:00Z"}).encode()
+    odd.answer(is_login, token("of-the-pool" if more else "right"))
+    odd.answer(lambda request: request.path.endswith(":generateAccessToken"), Answer(200, granted))
+    odd.answer(lambda request: request.headers.get("authorization") != "Bearer right", s3_error(403, "AccessDenied"))
+    bucket = s3.new_bucket()
+    for key, content in {"a/": b"", "a/empty/": b"", "a/b c": b"x", "a//odd": b"x"}.items():
+        s3.put(bucket, key, content)
+    store = ufs.open(f"gs://{bucket}", {"fs.gs.storage.root.url": endpoint})
+    await store.rename_directory("/a", "/b")
+    assert await store.read("/b/b c", 0, 9) == b"x"
+    assert await store.delete_directory("/b", recursive=True) is True
+    assert s3.keys(bucket) == []
+    [login] = odd.seen(is_login)
+    assert login.headers.get("metadata-flavor") == "Google" or b"subject_token=of-the-pod" in login.body
+    await store.close()
+
+
+async def test_a_service_account_signs_its_own_token(s3: S3Server, odd: OddService, tmp_path: Path) -> None:
+    """No emulator checks a token, and a firewall may allow only the storage's own address."""
+    account = {"fs.gcs.credential.path": str(write_account(tmp_path, odd.endpoint))}
+    store = ufs.open(f"gs://{s3.new_bucket()}", {**account, "fs.gs.storage.root.url": odd.endpoint})
+    assert await store.status("/f") is None
+    [bearer] = {request.headers["authorization"] for request in odd.requests}
+    key: Any = serialization.load_pem_private_key(rsa_key().encode(), None).public_key()
+    claims = jwt.decode(bearer.removeprefix("Bearer "), key, ["RS256"], issuer="tester@example.com")
+    assert claims["scope"].endswith("/cloud-platform") and not odd.seen(is_login)
+
+
+async def test_tokens_are_renewed_for_both_libraries(
+    s3: S3Server, odd: OddService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A mount would fail after an hour, or with the first hiccup of the login service."""
+    monkeypatch.setattr(tokens, "RETRY_S", 0)
+    clock = SimpleNamespace(time=lambda: now_s)
+    monkeypatch.setattr(tokens, "time", clock)
+    odd.serve(is_login, lambda request: login)
+    store = ufs.open(f"gs://{s3.new_bucket()}", {"fs.gs.storage.root.url": odd.endpoint})
+
+    async def used() -> set[str]:
+        odd.requests.clear()
+        assert await store.status("/f") is None
+        return {request.headers["authorization"] for request in odd.requests if not is_login(request)}
+
+    now_s, login = 1, token("first")
+    assert await used() == {"Bearer first"}
+    now_s, login = 3500, Answer(503)
+    assert await used() == {"Bearer first"}
+    now_s = 3700
+    with pytest.raises(UfsError, match="no token.*503"):
+        await used()
+    login = token("second")
+    assert await used() == {"Bearer second"}
+
+
+async def test_unusable_credentials_are_named(odd: OddService, tmp_path: Path) -> None:
+    """A missing file of credentials must not look like a missing object."""
+    odd.answer(is_login, Answer(400, b'{"error": "invalid_grant", "error_description": "The audience is wrong."}'))
+    for file, part in ((f"{tmp_path}/none", "none cannot be read"), (federation(tmp_path, odd.endpoint), "audience")):
+        store = ufs.open("gs://bucket", {"fs.gcs.credential.path": file, "fs.gs.storage.root.url": odd.endpoint})
+        with pytest.raises(StorageMisconfigured, match=f"{part}.*fs.gcs.credential.path"):
+            await store.status("/f")
+
+
+async def test_a_rename_keeps_class_and_key(s3: S3Server, odd: OddService, options: dict[str, str]) -> None:
+    """A copy has the defaults of the bucket: another price, and a key that more users may use."""
+    key, key_header = "projects/p/locations/l/keyRings/r/cryptoKeys/k", "x-goog-encryption-kms-key-name"
+    own = {"x-goog-storage-class": "STANDARD_IA", key_header: f"{key}/cryptoKeyVersions/1"}  # a class that moto knows
+    odd.change(lambda one: one.method == "HEAD", lambda _, answer: replace(answer, headers={**answer.headers, **own}))
+    s3.put(bucket := s3.new_bucket(), "old")
+    await ufs.open(f"gs://{bucket}", options | {"fs.gs.storage.root.url": odd.endpoint}).rename_file("/old", "/new")
+    [copy] = odd.seen(lambda request: "x-goog-copy-source" in request.headers)
+    assert (copy.headers["x-goog-storage-class"], copy.headers[key_header]) == ("STANDARD_IA", key)
+
+
+@pytest.mark.parametrize("root", ["gs://bucket", "abfs://bucket@a.dfs.core.windows.net"])
+@pytest.mark.parametrize("answer", [Answer(404), Answer(200, b"<html><body>Down</body></html>")], ids=["404", "page"])
+async def test_a_load_balancer_is_not_an_empty_bucket(
+    odd: OddService, options: dict[str, str], root: str, answer: Answer
+) -> None:
+    """A sync would drop the files of a storage whose service is only away."""
+    odd.answer(bool, answer)
+    azure = {
+        "fs.azure.account.key.a.dfs.core.windows.net": "YQ==",
+        "fs.azure.abfs.endpoint": urlsplit(odd.endpoint).netloc,
+    }
+    store = ufs.open(root, options | azure | {"fs.gs.storage.root.url": odd.endpoint})
+    for call in (store.status, store.list):
+        with pytest.raises(UfsError):
+            await call("/d")

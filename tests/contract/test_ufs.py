@@ -37,6 +37,7 @@ from pyalluxio.ufs import ABSENT, CreateOptions, MkdirOptions, Ufs
 from pyalluxio.ufs.interface import UnsortedListing
 from pyalluxio.ufs.local import listing, thread_pool
 from pyalluxio.ufs.local.local import LocalUfs
+from pyalluxio.ufs.objects import obstore_objects
 from pyalluxio.ufs.objects.object_errors import Place
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Page, Permissions
@@ -140,6 +141,20 @@ class TestHdfsUfs(UfsContract):
         assert "\n" not in str(told.value) and "org.apache" not in str(told.value)
 
 
+class MemoryObjects(ObstoreObjects):
+    """obstore's own memory, which only obstore can list."""
+
+    async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
+        store = await self._store()
+        if delimited:
+            listed = await store.list_with_delimiter_async(prefix or None)
+            objects = [obstore_objects.stored(meta) for meta in listed["objects"]]
+            yield Page(objects, [f"{path}/" for path in listed["common_prefixes"]])
+        else:
+            async for chunk in store.list(prefix or None, chunk_size=page_max):
+                yield Page([obstore_objects.stored(meta) for meta in chunk])
+
+
 class TestObstoreUfs(UfsContract):
     """Google Cloud and Azure, whose service is replaced by obstore's own memory."""
 
@@ -154,10 +169,10 @@ class TestObstoreUfs(UfsContract):
     @pytest.fixture
     def store(self, root: str) -> Ufs:
         place = Place("Google Cloud Storage", "bucket", "nowhere", "the keys", "the address")
-        return ObjectUfs(root, ObstoreObjects("gcs", place, MemoryStore, Permissions("", "", 0o700)))
+        return ObjectUfs(root, MemoryObjects("gcs", place, MemoryStore, Permissions("", "", 0o700)))
 
 
-class FilerObjects(ObstoreObjects):
+class FilerObjects(MemoryObjects):
     """A service that lists its keys folder by folder, as SeaweedFS does."""
 
     async def _as_filer(self, prefix: str, after: str) -> AsyncIterator[Page]:

@@ -46,7 +46,7 @@ class AzureServer:
         return {f"fs.azure.account.key.{HOST}": KEY, "fs.azure.abfs.endpoint": urlsplit(endpoint).netloc}
 
     @staticmethod
-    def sas(container: str, permissions: str = "racwdl") -> str:
+    def sas(container: str, permissions: str = "rwdl") -> str:
         """Return a shared access signature for a container."""
         version, expiry = "2020-12-06", "2099-01-01T00:00:00Z"
         text = "\n".join([permissions, "", expiry, f"/blob/{ACCOUNT}/{container}", "", "", "", version, "c", *[""] * 7])

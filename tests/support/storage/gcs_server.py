@@ -92,7 +92,7 @@ def _answers(address: str) -> bool:
 
 def _translated(service: OddService, request: Request, host: str) -> Answer:
     """Return the answer to a request of the XML interface."""
-    assert request.headers.get("authorization", "").startswith("Bearer ") or "X-Goog-Signature" in request.query
+    assert request.headers.get("authorization", "").startswith("Bearer ")
     request = replace(request, headers={**request.headers, "host": host})
     if request.method != "PUT":
         return service.forwarded(request)

@@ -20,8 +20,7 @@ NO_GENERATION = "x-goog-if-generation-match"
 @pytest.fixture(scope="module")
 def google(s3: S3Server) -> Iterator[OddService]:
     def translated(request: Request) -> Answer:
-        assert request.headers.get("authorization", "Bearer ").startswith("Bearer ")
-        assert "authorization" in request.headers or "X-Goog-Signature" in request.query
+        assert request.headers["authorization"].startswith("Bearer ")
         headers = {name.replace("x-goog-", "x-amz-"): text for name, text in request.headers.items()}
         if request.headers.get(NO_GENERATION) == "0":
             headers["if-none-match"] = "*"

@@ -129,7 +129,7 @@ class AzureObjects(ObstoreObjects):
         return None if self._is_directory(found.attributes) else stored(found.meta)
 
     async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
-        """Yield the objects that obstore lists, and at the end the directory's own marker, which it leaves out."""
+        """Yield the blobs below a prefix, and at the end the directory's own marker, which is not below it."""
         directory = prefix.rstrip("/")
         is_whole = not delimited and page_max > 1
         if is_whole and await self._is_hierarchical(directory) and (not directory or await self._has_marker(directory)):
@@ -158,7 +158,8 @@ class AzureObjects(ObstoreObjects):
         if self._has_real_directories is None:
             if not directory:
                 async for page in super().pages("", delimited=True):
-                    directory = next(iter(page.prefixes), "").rstrip("/")
+                    if directory := next(iter(page.prefixes), "").rstrip("/"):
+                        break
             with contextlib.suppress(UfsAccessDenied):  # as in `_has_marker`
                 if directory and (found := await self._look_at(directory)) is not None:
                     self._has_real_directories = "x-ms-resource-type" in found  # of files, too

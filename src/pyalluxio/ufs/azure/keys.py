@@ -38,7 +38,11 @@ class AzureKeys(UnusualKeys):
         query |= {"marker": after} if after else {}
         root = await self._list(prefix, query)
         blobs = [_blob(item) for item in root.iter("Blob")]
-        return Page(blobs, [_name(item) for item in root.iter("BlobPrefix")]), root.findtext("NextMarker") or ""
+        prefixes = {_name(item) for item in root.iter("BlobPrefix")}
+        if delimited:  # the blob that marks a directory is listed like a file
+            prefixes |= {blob.key for blob in blobs if blob.key.endswith("/") and blob.key != prefix}
+        page = Page([blob for blob in blobs if blob.key not in prefixes], sorted(prefixes))
+        return page, root.findtext("NextMarker") or ""
 
     async def head(self, key: str) -> Stored | None:
         found = await self._ask("HEAD", key)

@@ -40,6 +40,7 @@ class AzureRequests:
         self._credentials = credentials
         self._send = send
         self.encryption = _customer_key()
+        self._threads = ThreadPoolExecutor(CONNECTIONS_MAX, thread_name_prefix="ufs-azure")
         # Separate threads: an upload keeps one for minutes on a slow connection.
         self._uploading = ThreadPoolExecutor(CONNECTIONS_MAX, thread_name_prefix="ufs-azure")
 
@@ -53,18 +54,18 @@ class AzureRequests:
     ) -> Mapping[str, str]:
         """Return the headers of the reply, with case-insensitive names."""
         own = {**(headers or {}), **(self.encryption if method == "HEAD" else {})}
-        found: Mapping[str, str] = (await asyncio.to_thread(self._ask, method, key, own, query)).headers
+        found: Mapping[str, str] = (await self._in_thread(method, key, own, query)).headers
         return found
 
     async def list(self, query: Mapping[str, str]) -> ET.Element:
         """Return the document of a listing. Raises ParseError, too."""
-        return document_in(await asyncio.to_thread(self._ask, "GET", "", {}, query), "EnumerationResults")
+        return document_in(await self._in_thread("GET", "", {}, query), "EnumerationResults")
 
     async def tags(self, key: str, document: bytes = b"") -> bytes:
         """Return the document with a blob's tags, or replace them by `document`."""
         headers = {"Content-Length": str(len(document)), "Content-Type": "application/xml"} if document else {}
         method = "PUT" if document else "GET"
-        reply = await asyncio.to_thread(self._ask, method, key, headers, {"comp": "tags"}, document or None)
+        reply = await self._in_thread(method, key, headers, {"comp": "tags"}, document or None)
         return bytes(reply.data)
 
     async def upload(
@@ -82,7 +83,11 @@ class AzureRequests:
         return found
 
     def close(self) -> None:
-        self._uploading.shutdown(wait=False, cancel_futures=True)
+        for threads in (self._threads, self._uploading):
+            threads.shutdown(wait=False, cancel_futures=True)
+
+    async def _in_thread(self, *arguments: Any) -> Any:
+        return await asyncio.get_running_loop().run_in_executor(self._threads, self._ask, *arguments)
 
     def _ask(
         self,

@@ -1,25 +1,27 @@
-"""Google Cloud Storage by a service account: obstore, and requests for the markers of Alluxio 2.9.
+"""Google Cloud Storage with bearer tokens: obstore, and requests for the markers of Alluxio 2.9.
 
 Those are empty objects `folder/`, a key that obstore cannot name.
 """
 
 from __future__ import annotations
 
-import contextlib
 import logging
+import os
 from collections.abc import AsyncIterator
 from functools import cache, partial
 from typing import Any
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import UfsAccessDenied, UfsError
+from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
+from pyalluxio.ufs.gcs.credentials import fetch_token
 from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsChecksums, UnsortedListing
+from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsChecksums
 from pyalluxio.ufs.objects.hedged_requests import LISTING
+from pyalluxio.ufs.objects.http_connections import sender
 from pyalluxio.ufs.objects.md5_check import md5_of_bytes
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S, Network
-from pyalluxio.ufs.objects.object_errors import NotOffered, Place, listed
+from pyalluxio.ufs.objects.object_errors import Place, listed
 from pyalluxio.ufs.objects.objects import Page, Permissions, Stored
 from pyalluxio.ufs.objects.obstore_objects import (
     PAGE_KEYS,
@@ -27,6 +29,7 @@ from pyalluxio.ufs.objects.obstore_objects import (
     ObstoreObjects,
     upload_timeout_s,
 )
+from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.s3.settings import ANONYMOUS, gcs_endpoint, mode
 
 log = logging.getLogger(__name__)
@@ -43,7 +46,6 @@ class GcsObjects(ObstoreObjects):
         self._account = conf.text_or_none(ACCOUNT)
         self._endpoint = gcs_endpoint(conf)
         self._network = cache(partial(Network.of_environment, self._endpoint))
-        self._is_anonymous = conf.boolean(ANONYMOUS)
         suffix = "alluxio.underfs.gcs.directory.suffix"
         if conf.text_or_none(suffix) not in (None, "/"):
             log.warning(
@@ -56,56 +58,45 @@ class GcsObjects(ObstoreObjects):
         place = Place("Google Cloud Storage", bucket, self._endpoint.partition("://")[2], keys, "the network")
         permissions = Permissions("", "", mode(conf, "alluxio.underfs.gcs.default.mode"))
         super().__init__("gcs", place, self._open, permissions, self._open_patiently, self._open_once)
-        self._unusual_keys = self._keys = GcsRequests(
-            self._endpoint, place, None if self._is_anonymous else self._opened, self._network
-        )
-
-    def _open(self) -> Any:
-        return self._opened(self._endpoint, self._bucket)
+        send = sender(self._network)
+        if not conf.boolean(ANONYMOUS) and os.environ.get("GOOGLE_SKIP_SIGNATURE", "").lower() not in ("1", "true"):
+            self._tokens = Tokens(partial(fetch_token, self._account, send), place)
+        self._unusual_keys = self._keys = GcsRequests(self._endpoint, place, self._tokens, send)
 
     def _open_patiently(self) -> Any:
-        return self._opened(self._endpoint, self._bucket, upload_timeout_s(UPLOADED_BYTES))
+        return self._open(upload_timeout_s(UPLOADED_BYTES))
 
     def _open_once(self) -> Any:
-        return self._opened(self._endpoint, self._bucket, upload_timeout_s(UPLOADED_BYTES), {"max_retries": 0})
+        return self._open(upload_timeout_s(UPLOADED_BYTES), {"max_retries": 0})
 
-    def _opened(self, address: str, bucket: str, read_timeout_s: float = READ_TIMEOUT_S, retries: Any = None) -> Any:
+    def _open(self, read_timeout_s: float = READ_TIMEOUT_S, retries: Any = None) -> Any:
         from obstore.store import GCSStore
 
-        config: Any = {"base_url": address}
-        if self._is_anonymous:
-            config["skip_signature"] = True
-        elif self._account:
-            config["application_credentials"] = self._account
+        # Without a provider, obstore reads the environment's credentials, and fails for types that it does not know.
+        provider: Any = self._tokens or (lambda: {"token": "", "expires_at": None})
+        config: Any = {"base_url": self._endpoint, "skip_signature": self._tokens is None}
         return GCSStore(
-            bucket, config=config, client_options=self._network().client_options(read_timeout_s), retry_config=retries
+            self._bucket,
+            config=config,
+            client_options=self._network().client_options(read_timeout_s),
+            retry_config=retries,
+            credential_provider=provider,
         )
 
     async def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page]:
-        """Raises UnsortedListing if the credentials allow only the listings of obstore, which leave out markers."""
         token = ""
         while True:
-            try:
-                request = partial(
-                    self._keys.page, prefix, delimited=delimited, page_max=PAGE_KEYS, after=token, start_after=after
-                )
-                page, token = await listed(self.hedged.send(LISTING, request), self._place)
-            except (NotOffered, UfsAccessDenied) as error:
-                async for _ in self.pages(prefix, page_max=1):  # raises if obstore is refused, too
-                    break
-                raise UnsortedListing(str(error)) from error
+            request = partial(
+                self._keys.page, prefix, delimited=delimited, page_max=PAGE_KEYS, after=token, start_after=after
+            )
+            page, token = await listed(self.hedged.send(LISTING, request), self._place)
             yield page
             if not token:
                 return
 
     async def checksums(self, key: str) -> UfsChecksums | None:
         await self.limiter.request()
-        with contextlib.suppress(NotOffered, UfsAccessDenied):
-            return await self._keys.checksums(key)
-        found = await self.head(key)  # obstore does not pass the CRC32C on
-        if found is None:
-            return None
-        return UfsChecksums(found.length_bytes, found.content_hash or "", md5=self._md5_check.md5_of(found))
+        return await self._keys.checksums(key)
 
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
@@ -143,3 +134,11 @@ class GcsObjects(ObstoreObjects):
     async def _delete_marker(self, directory: str) -> None:
         await super()._delete_marker(directory)
         await self._keys.delete(f"{directory}/")
+
+    async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
+        for _ in ("HEAD", "PUT"):
+            await self.limiter.request()
+        await self._keys.copy(source, target, overwrite=overwrite)
+
+    async def close(self) -> None:
+        self._keys.close()

@@ -1,4 +1,4 @@
-"""Requests to Google Cloud Storage for keys that obstore cannot name. obstore signs their URLs."""
+"""Requests to Google Cloud Storage that obstore does not offer: all keys, checksums, and copies with their class."""
 
 from __future__ import annotations
 
@@ -6,39 +6,36 @@ import asyncio
 import base64
 import re
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote, unquote_plus, urlencode
-from xml.etree import ElementTree as ET
 
-from pyalluxio.errors import AlreadyExists, UfsFileDoesNotExist
+from pyalluxio.errors import UfsFileDoesNotExist
 from pyalluxio.ufs.interface import UfsChecksums
-from pyalluxio.ufs.objects.http_connections import Connections, Refused
-from pyalluxio.ufs.objects.network import Network
-from pyalluxio.ufs.objects.object_errors import NotOffered, Place, translated
+from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, document_in
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
+from pyalluxio.ufs.objects.object_errors import ErrorReply, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
+from pyalluxio.ufs.objects.tokens import Send, Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
 
-VALID_FOR = timedelta(minutes=15)
-COPIED_BYTES = 1 << 20
+_T = TypeVar("_T")
+
+COPY_TIMEOUT_S = 900.0  # the reply follows the last byte, if the service has to write the object again
 
 
 class GcsRequests(UnusualKeys):
-    """Requests to one bucket.
+    """Requests to one bucket; anonymous ones without `tokens`."""
 
-    open_store  returns obstore's store for a URL and a bucket there; None: requests are not signed
-    """
-
-    def __init__(
-        self, endpoint: str, place: Place, open_store: Callable[[str, str], Any] | None, network: Callable[[], Network]
-    ) -> None:
-        self._network = network
+    def __init__(self, endpoint: str, place: Place, tokens: Tokens | None, send: Send) -> None:
         self._endpoint = endpoint
         self._place = place
-        self._open_store = open_store
-        self._pool: Any = None
+        self._tokens = tokens
+        self._send = send
+        self._threads = ThreadPoolExecutor(CONNECTIONS_MAX, thread_name_prefix="ufs-gcs")
 
     async def page(
         self, prefix: str, *, delimited: bool, page_max: int, after: str, start_after: str = ""
@@ -47,8 +44,7 @@ class GcsRequests(UnusualKeys):
         query = {"list-type": "2", "encoding-type": "url", "prefix": prefix, "max-keys": str(page_max)}
         query |= {"delimiter": "/"} if delimited else {}
         query |= {"continuation-token": after} if after else {"start-after": start_after} if start_after else {}
-        answer = await self._ask("GET", "", query)
-        return _listed(b"" if answer is None else answer.data)
+        return await self._in_thread(lambda: _listed(self._request("GET", "", query)), prefix)
 
     async def head(self, key: str) -> Stored | None:
         answer = await self._ask("HEAD", key)
@@ -63,74 +59,58 @@ class GcsRequests(UnusualKeys):
         return UfsChecksums(found.length_bytes, found.content_hash or "", _hex(hashes, "crc32c"), _hex(hashes, "md5"))
 
     async def put_empty(self, key: str) -> None:
-        await self._ask("PUT", key)
+        await self.send("PUT", key)
 
-    async def copy(self, source: Stored, target: str) -> None:
-        """Read and write it: a signed URL cannot contain the source of a copy within the service."""
-        await self._translated(asyncio.to_thread(self._copy, source, target), source.key)
+    async def copy(self, source: Stored, target: str, *, overwrite: bool = True) -> None:
+        """Look up the source's storage class and KMS key first: the copy would get the defaults of the bucket."""
+        import urllib3
+
+        about = (await self.send("HEAD", source.key)).headers
+        headers = {"x-goog-copy-source": f"{self._place.bucket}/{quote(source.key, safe='')}"}
+        for name in ("x-goog-storage-class", "x-goog-encryption-kms-key-name"):
+            if name in about:
+                headers[name] = about[name].partition("/cryptoKeyVersions/")[0]
+        if not overwrite:
+            headers["x-goog-if-generation-match"] = "0"
+        limits = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=COPY_TIMEOUT_S)
+        await self.send("PUT", target, headers=headers, timeout=limits)
 
     async def delete(self, key: str) -> None:
         await self._ask("DELETE", key)
 
-    async def _ask(self, method: str, key: str, query: Mapping[str, str] | None = None) -> Any:
-        """Return the reply, None if there is no such object."""
-        return await self._translated(asyncio.to_thread(self._request, method, key, query or {}), key)
+    async def send(self, method: str, key: str, **options: Any) -> Any:
+        """Send a request with urllib3's options, and return its reply. Raises UfsFileDoesNotExist."""
+        return await self._in_thread(lambda: self._request(method, key, {}, **options), key)
 
-    async def _translated(self, running: Any, key: str) -> Any:
+    def close(self) -> None:
+        self._threads.shutdown(wait=False, cancel_futures=True)
+
+    async def _ask(self, method: str, key: str) -> Any:
+        """Return the reply, None if there is no such object."""
         try:
-            return await running
+            return await self.send(method, key)
+        except UfsFileDoesNotExist:
+            return None
+
+    async def _in_thread(self, call: Callable[[], _T], key: str) -> _T:
+        try:
+            return await asyncio.get_running_loop().run_in_executor(self._threads, call)
         except Exception as error:
             raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
 
-    def _request(self, method: str, key: str, query: Mapping[str, str], **more: Any) -> Any:
-        address = self._signed(method, key, query)
-        if self._pool is None:
-            self._pool = Connections(self._network())
-        answer = self._pool.request(method, address, **more)
-        if answer.status == HTTPStatus.NOT_FOUND and key:
-            return None
-        if answer.status >= HTTPStatus.BAD_REQUEST:
-            raise Refused(str(answer.status))
-        return answer
-
-    def _signed(self, method: str, key: str, query: Mapping[str, str]) -> str:
-        import obstore
-
-        # obstore appends its own bucket and path to a URL. After a `#`, they are neither signed nor sent.
-        address = f"{self._endpoint}/{quote(self._place.bucket)}{f'/{quoted(key)}' if key else ''}"
-        address += f"?{urlencode(query, quote_via=quote)}#" if query else "#"
-        if self._open_store is None:
-            return address.removesuffix("#")
-        signed_for: Any = method
-        try:
-            return str(obstore.sign(self._open_store(address, "-"), signed_for, "-", VALID_FOR)).partition("#")[0]
-        except Exception as error:
-            raise NotOffered(
-                f"The credentials for {self._place.bucket} in {self._place.service} cannot sign URLs: set "
-                f"{self._place.keys}."
-            ) from error
-
-    def _copy(self, source: Stored, target: str) -> None:
-        found = self._request("GET", source.key, {}, preload_content=False, decode_content=False)
-        if found is None:
-            raise UfsFileDoesNotExist(f"Under storage path {self._place.bucket}/{source.key} does not exist.")
-        try:
-            length = int(found.headers["Content-Length"])
-            if length != source.length_bytes:
-                raise AlreadyExists(f"{source.key} changed in the under storage while it was copied.")
-            headers = {"Content-Length": str(length)}
-            if "Content-Type" in found.headers:
-                headers["Content-Type"] = found.headers["Content-Type"]
-            # A stream cannot be sent twice.
-            self._request("PUT", target, {}, body=found.stream(COPIED_BYTES), headers=headers, retries=False)
-        finally:
-            found.release_conn()
+    def _request(self, method: str, key: str, query: Mapping[str, str], **options: Any) -> Any:
+        url = f"{self._endpoint}/{quote(self._place.bucket)}{f'/{quoted(key)}' if key else ''}"
+        url += f"?{urlencode(query, quote_via=quote)}" if query else ""
+        if self._tokens is not None and (token := self._tokens.current()):
+            options["headers"] = {**options.get("headers", {}), "Authorization": f"Bearer {token}"}
+        reply = self._send(method, url, **options)
+        if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
+            raise ErrorReply(reply)
+        return reply
 
 
-def _listed(body: bytes) -> tuple[Page, str]:
-    root = ET.fromstring(body)
-    for element in root.iter():
-        element.tag = element.tag.rpartition("}")[2]  # without its namespace
+def _listed(reply: Any) -> tuple[Page, str]:
+    root = document_in(reply, "ListBucketResult")
     decode = unquote_plus if root.findtext("EncodingType") == "url" else str
     objects = [
         Stored(

@@ -16,14 +16,6 @@ RETRIES = 3
 CONNECTIONS_MAX = 32  # that are kept open
 
 
-class Refused(Exception):
-    """An error reply of the service, with its code where `object_errors` expects it."""
-
-    def __init__(self, code: str) -> None:
-        super().__init__(code)
-        self.response = {"Error": {"Code": code}}
-
-
 class Connections:
     """urllib3's connections, with the authorities and proxies of a mount; for any number of threads."""
 

@@ -43,8 +43,10 @@ _REGION = re.compile(r"<Region>([\w-]+)</Region>|expecting '([\w-]+)'")
 # obstore reports the exception of a credential provider as text.
 _OF_PROVIDER = re.compile(r"External \w+ credential provider: (?:\w+\.)*(\w+): (.*)")
 _CODE_IN_BOTOCORE_TEXT = re.compile(r"An error occurred \(([\w.]+)\)")
-# A long word may be a key or a signature, unless it names a permission.
-_LIKE_A_SECRET = re.compile(r"(\b(?:s3|kms):[A-Z][A-Za-z]+\b)|https?://\S+|[A-Za-z0-9+/=%_-]{16,}")
+# A long word may be a key or a signature, unless it names a permission or a field.
+_LIKE_A_SECRET = re.compile(
+    r"(\b(?:s3|kms):[A-Z][A-Za-z]+\b|\b[a-z]+(?:_[a-z]+)+\b)|https?://\S+|[A-Za-z0-9+/=%_-]{16,}"
+)
 
 # Failures without an error reply. The first match in the library's text counts, else the nearest class.
 _BY_TEXT = {

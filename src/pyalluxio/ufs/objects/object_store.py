@@ -217,7 +217,7 @@ class ObjectUfs(Ufs):
         prefix, marker = _below(key), self._objects.marker(key) if key else ""
         is_there = not key or key == self._root
         with SpooledTemporaryFile(UNSORTED_BYTES_MAX, prefix="alluxio-names-") as lines:
-            async for page in self._objects.folder_pages(prefix):
+            async for page in self._objects.pages(prefix, delimited=True):
                 is_there = is_there or bool(page.objects or page.prefixes)
                 for found in (*page.objects, *(Stored(common, 0) for common in page.prefixes)):
                     name = found.key[len(prefix) :].removesuffix("/")

@@ -114,10 +114,6 @@ class Objects(ABC):
         page_max   objects in a page; the next one is requested only after the last one is used
         """
 
-    def folder_pages(self, prefix: str) -> AsyncIterator[Page]:
-        """Yield a delimited listing in pages of bounded size. An object whose key ends with a slash is a directory."""
-        return self.pages(prefix, delimited=True)
-
     def in_order(self, prefix: str, *, delimited: bool = False, after: str = "") -> AsyncIterator[Page] | None:
         """Return the pages of a listing from behind the key `after`; None if this service does not sort its keys.
 

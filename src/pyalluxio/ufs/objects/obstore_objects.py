@@ -16,14 +16,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from typing import Any, TypeVar
 
 import google_crc32c
-import msgspec
 import obstore
 
 from pyalluxio.errors import (
-    AlluxioError,
     AlreadyExists,
     ConfigurationError,
-    InvalidArgument,
     UfsError,
     UfsFileChanged,
     UfsFileDoesNotExist,
@@ -32,7 +29,6 @@ from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.interface import ABSENT, Condition, UfsReader, UfsWriter, warn_of_gap
 from pyalluxio.ufs.objects import hedged_requests, metadata_names
-from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.md5_check import Md5Check
 from pyalluxio.ufs.objects.network import READ_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import Place, listed, translated
@@ -53,7 +49,6 @@ SMALL_BYTES = 1 << 20  # sent in time over any connection
 READ_BYTES = 1 << 20
 # Under a limit, a range up to this size waits before its request, so that no connection is open meanwhile.
 PREPAID_BYTES = 4 << 20
-LOOKS_AT_ONCE = 16
 PAGE_KEYS = 1000
 CONDITIONAL_RETRIES = RetryPolicy.counted(6, 100, 5_000)
 MARKER = ".directory.alluxio.0x0000000000000000.tmp"
@@ -192,99 +187,13 @@ class ObstoreObjects(Objects):
         return await listed(self.hedged.send(hedged_requests.listing(page_max), request), self._place)
 
     async def pages(self, prefix: str, *, delimited: bool = False, page_max: int = 1000) -> AsyncIterator[Page]:
-        is_whole = not delimited and page_max > 1  # for a rename or a deletion, which needs all keys
-        if not is_whole or self._unusual_keys is None:
-            try:
-                async for page in self._paths(prefix, delimited=delimited, page_max=page_max):
-                    yield page
-                return
-            except InvalidArgument:
-                if self._unusual_keys is None:
-                    raise
-        after, is_first = "", True
-        while after or is_first:
-            try:
-                page, after = await self._page(prefix, delimited=delimited, page_max=page_max, after=after)
-            except AlluxioError as error:
-                if not is_first:
-                    raise
-                log.debug("%s is listed by obstore: %s", prefix, error)
-                break
-            is_first = False
-            yield page
-        if is_first:
-            try:
-                async for page in self._paths(prefix, delimited=delimited, page_max=page_max):
-                    yield page
-            except InvalidArgument:
-                raise InvalidArgument(
-                    f"{self._place.bucket}/{prefix} cannot be listed: an object in it has an empty name, `.` or `..` "
-                    f"in its key, and these credentials cannot list such keys. Set {self._place.keys}, or rename that "
-                    "object with another program."
-                ) from None
-
-    async def folder_pages(self, prefix: str) -> AsyncIterator[Page]:
-        """List page by page if the credentials allow that: obstore returns a whole folder at once."""
-        after, is_empty = "", True
-        while self._unusual_keys is not None:
-            try:
-                page, after = await self._page(prefix, delimited=True, page_max=PAGE_KEYS, after=after)
-            except AlluxioError as error:
-                if after:
-                    raise
-                log.info("%s is listed as a whole, in memory: %s", prefix, error)
-                break
-            is_empty = is_empty and not page.objects and not page.prefixes
+        """List with the service's own requests: obstore leaves keys out, and takes a web page for no keys."""
+        after = ""
+        while True:
+            page, after = await self._page(prefix, delimited=delimited, page_max=page_max, after=after)
             yield page
             if not after:
-                break
-        if is_empty:  # it may still have a marker
-            async for page in self.pages(prefix, delimited=True):
-                yield page
-
-    async def _paths(self, prefix: str, *, delimited: bool, page_max: int) -> AsyncIterator[Page]:
-        """Yield the objects that obstore lists. Raises InvalidArgument: a key is not a path."""
-        directory = prefix.rstrip("/")
-        if delimited:
-            await self.limiter.request()
-            listing = obstore.list_with_delimiter_async(await self._store(), directory or None)
-            reply = await listed(self._call(listing, prefix), self._place)
-            objects = await self._with_slashes(reply["objects"], directory)
-            below = [found.key for found in objects if found.key.endswith("/") and found.key != prefix]
-            files = [found for found in objects if found.key not in below]
-            yield Page(files, sorted({*below, *(f"{path}/" for path in reply["common_prefixes"])}))
-            return
-        stream = obstore.list(await self._store(), directory or None, chunk_size=page_max)
-        while True:
-            await self.limiter.request()
-            try:
-                found = await listed(self._call(anext(stream), prefix), self._place)
-            except StopAsyncIteration:
                 return
-            if page_max == 1:  # only to check whether there is any object
-                yield Page([stored(meta) for meta in found])
-            else:
-                yield Page(await self._with_slashes(found, directory))
-
-    async def _with_slashes(self, listed: Sequence[Any], directory: str) -> list[Stored]:
-        """Return the objects listed below a directory; markers of directories have a slash at their end.
-
-        An empty object may be a file, a marker, or both: obstore lists `a` and `a/` with the same name. Only a file can
-        be requested.
-        """
-        objects = [stored(meta) for meta in listed]
-        full = {found.key for found in objects if found.length_bytes}
-        unclear = {found.key for found in objects} - full - {directory}
-        steps = [functools.partial(self.head, key) for key in sorted(unclear)]
-        files = {found.key for found in await in_parallel(steps, LOOKS_AT_ONCE) if found is not None}
-        named = []
-        for found in objects:
-            if found.key != directory and (found.length_bytes or found.key in files):
-                files.discard(found.key)
-                named.append(found)
-            else:
-                named.append(msgspec.structs.replace(found, key=f"{found.key}/"))
-        return named
 
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
         reader = await self._open_reader(key, offset, length, min(length or 1, PREPAID_BYTES))

@@ -15,7 +15,7 @@ _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 
 
 class UnusualKeys(ABC):
-    """One bucket. Every call may raise NotOffered: the credentials allow no such requests."""
+    """One bucket."""
 
     @abstractmethod
     async def page(self, prefix: str, *, delimited: bool, page_max: int, after: str) -> tuple[Page, str]:
