@@ -28,7 +28,7 @@ def odd(s3: S3Server) -> Iterator[OddService]:
         yield service
 
 
-@pytest.fixture(params=["R2", "Google by keys"])
+@pytest.fixture(params=["R2", "Google by keys", "Google"])
 async def store(request: pytest.FixtureRequest, s3: S3Server, odd: OddService) -> AsyncIterator[ufs.Ufs]:
     bucket = s3.new_bucket()
     s3.client.put_object(Bucket=bucket, Key="packed", Body=PACKED, ContentEncoding="gzip", ACL="public-read")

@@ -17,6 +17,7 @@ from tests.support.storage.s3_server import S3Server
 from pyalluxio import ufs
 from pyalluxio.errors import AlluxioError, ConfigurationError
 from pyalluxio.ufs.objects.network import Network
+from pyalluxio.ufs.s3.settings import ANONYMOUS
 
 
 @pytest.fixture(autouse=True)
@@ -42,13 +43,17 @@ def with_tls(odd: OddService) -> str:
 
 
 async def use_both_libraries(s3: S3Server, endpoint: str, scheme: str = "s3") -> None:
-    """Read an object with obstore, and get its checksums with botocore or, from Google Cloud, with urllib3."""
+    """Read an object with obstore, and get its checksums with botocore or, from the other services, with urllib3."""
     bucket = f"b{secrets.token_hex(4)}"  # moto does not decode the dash as obstore quotes it for Google
     s3.client.create_bucket(Bucket=bucket)
     s3.client.put_object(Bucket=bucket, Key="f", Body=b"data", ACL="public-read")
     options = {"alluxio.underfs.s3.endpoint": endpoint, "alluxio.underfs.s3.max.error.retry": "0"}
     if scheme == "gs":
-        options = {"fs.gs.storage.root.url": endpoint, "alluxio.underfs.object.store.anonymous.enabled": "true"}
+        options = {"fs.gs.storage.root.url": endpoint, ANONYMOUS: "true"}
+    if scheme == "abfss":  # the bucket stands for the account, and its folder for the container
+        s3.client.put_object(Bucket=bucket, Key="c/f", Body=b"data", ACL="public-read")
+        options = {"fs.azure.abfs.endpoint": endpoint.partition("//")[2], ANONYMOUS: "true"}
+        bucket = f"c@{bucket}"
     store = ufs.open(f"{scheme}://{bucket}", options)
     try:
         assert await store.checksums("/f") is not None
@@ -62,6 +67,7 @@ async def use_both_libraries(s3: S3Server, endpoint: str, scheme: str = "s3") ->
     [
         *(("s3", name) for name in ("AWS_CA_BUNDLE", "SSL_CERT_FILE", "SSL_CERT_DIR", "ca_bundle")),
         *(("gs", name) for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE")),
+        ("abfss", "REQUESTS_CA_BUNDLE"),
     ],
 )
 async def test_one_setting_is_enough_for_a_private_authority(
@@ -96,7 +102,7 @@ def test_an_unusable_bundle_is_named(tmp_path: Path, content: str | None, proble
         Network.of_environment("https://127.0.0.1", aws_bundle=str(tmp_path / "ca.pem"))
 
 
-@pytest.mark.parametrize("scheme", ["s3", "gs"])
+@pytest.mark.parametrize("scheme", ["s3", "gs", "abfss"])
 async def test_all_requests_log_in_to_the_proxy(
     s3: S3Server, odd: OddService, authority: Authority, scheme: str
 ) -> None:

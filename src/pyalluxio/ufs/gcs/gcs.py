@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from functools import cache, partial
 from typing import Any
 
@@ -29,6 +29,7 @@ from pyalluxio.ufs.objects.obstore_objects import (
     ObstoreObjects,
     upload_timeout_s,
 )
+from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
 from pyalluxio.ufs.objects.tokens import Tokens
 from pyalluxio.ufs.s3.settings import ANONYMOUS, gcs_endpoint, mode
 
@@ -93,6 +94,13 @@ class GcsObjects(ObstoreObjects):
             yield page
             if not token:
                 return
+
+    async def _send_accepting_gzip(self, method: str, key: str, byte_range: str) -> tuple[Mapping[str, str], Any]:
+        await self.limiter.request()
+        headers = ACCEPT_GZIP | ({"Range": byte_range} if byte_range else {})
+        is_head = method == "HEAD"
+        reply = await self._keys.send(method, key, headers=headers, preload_content=is_head, decode_content=False)
+        return {name.lower(): text for name, text in reply.headers.items()}, reply
 
     async def checksums(self, key: str) -> UfsChecksums | None:
         await self.limiter.request()

@@ -19,6 +19,7 @@ from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, document_in
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
+from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
 from pyalluxio.ufs.objects.tokens import Send, Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
 
@@ -88,7 +89,7 @@ class GcsRequests(UnusualKeys):
     async def _ask(self, method: str, key: str) -> Any:
         """Return the reply, None if there is no such object."""
         try:
-            return await self.send(method, key)
+            return await self.send(method, key, headers=ACCEPT_GZIP if method == "HEAD" else {})  # the stored ETag
         except UfsFileDoesNotExist:
             return None
 
