@@ -318,6 +318,7 @@ class S3Writer(UfsWriter):
                 await self._start_again(self._spare.parts)
         self._upload_id = None
         self._spare.discard()
+        await self._objects.tag_upload(self._key, self._attributes)
         return content_hash
 
     async def _start_again(self, parts: dict[int, bytes]) -> None:

@@ -490,7 +490,7 @@ class S3Objects(ObstoreObjects):
             return await self._writes.write("put_object", key, condition, find_own, Body=data, **arguments)
         own = real_key(key, self._settings.folder_suffix)
         reply = await self.ask("put_object", key, Key=own, Body=data, **arguments)
-        return str(reply["ETag"]).strip('"')
+        return None if key.endswith("/") else await self._writes.confirmed_hash(key, reply, find_own)
 
     async def create(
         self, key: str, length_bytes: int | None = None, attributes: Attributes = NO_ATTRIBUTES

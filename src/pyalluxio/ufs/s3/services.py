@@ -27,7 +27,7 @@ class Service:
 
 
 # https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-AMAZON = Service(deletes_by_version=True, decides_conditions=True)
+AMAZON = Service(deletes_by_version=True, decides_conditions=True, tags_uploads=True)
 _OTHERS = {
     # https://developers.cloudflare.com/r2/objects/multipart-objects/: all parts but the last must have the same size.
     # 64 MiB allow a file of unknown length to have 671 GB.
