@@ -45,12 +45,9 @@ soak-catch-up: ## masters that missed 200,000 changes, or lost their disk, catch
 soak-backup: ## 10,000 files of all kinds from an official master to ours and back, by backups (needs Java)
 	PYALLUXIO_BACKUP_FILES=10000 CI=1 bin/test --timeout 0 tests/e2e/official/test_backup.py
 
-bench: ## side by side with the official programs (needs Java and .peer/jars)
+bench: ## all tables of the manual; peers that are not installed are left out (docs/internals/benchmarks.md)
 	sh tests/peer/fetch.sh .peer/jars
-	for file in bench/*.py; do echo "== $$file"; $(PYTHON) "$$file" || exit 1; done
-	$(PYTHON) bench/side_by_side.py --masters 3 --only CreateFile
-	for threads in 1 8; do TMPDIR=/dev/shm $(PYTHON) bench/side_by_side.py --threads $$threads \
-	--only "Write,ReadArray,PosRead of 4kB at random,PosRead of 256kB at random" || exit 1; done
+	$(PYTHON) -m bench all
 
 dist: ## dist/pyalluxio-VERSION-linux-ARCH.tar.gz, which runs on hosts without a network
 	tools/make-archive.sh

@@ -155,3 +155,4 @@ nav:
           - Calls that are applied once: internals/applied-once.md
           - HTTP/2: internals/http2.md
           - The simulated cluster: internals/simulation.md
+          - Benchmarks: internals/benchmarks.md

@@ -1,4 +1,4 @@
-"""Typical loads of a cache as lists of uses, for a cache of any size. `bench/replay.py` compares policies on them."""
+"""Typical loads of a cache as lists of uses, for a cache of any size. A benchmark compares policies on them."""
 
 from __future__ import annotations
 

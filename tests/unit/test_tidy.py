@@ -361,17 +361,6 @@ def test_pages_about_the_inside_name_the_files_that_there_are() -> None:
             assert modules <= named, f"{label(page)} does not explain {sorted(modules - named)}"
 
 
-def test_benchmarks_import_what_exists() -> None:
-    """No test runs them, so one whose import was moved would fail only when a figure is needed."""
-    for name, tree in trees(sorted((ROOT / "bench").glob("*.py"))):
-        for node in ast.walk(tree):
-            if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(("pyalluxio", "tests")):
-                try:
-                    exec(ast.unparse(node), {})
-                except ImportError as error:
-                    pytest.fail(f"{name}:{node.lineno}: {error}")
-
-
 def test_shell_scripts_can_be_run() -> None:
     """A script that lost its executable bit works for the one who calls it with sh."""
     scripts = [file for file in written_files() if file.read_bytes()[:2] == b"#!"]

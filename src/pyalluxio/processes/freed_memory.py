@@ -22,7 +22,7 @@ TRIM_AFTER_CPU_S = 0.1
 def keep_freed_memory() -> None:
     """Let glibc keep the memory of chunks between two of them, unless the environment sets its thresholds.
 
-    By default every chunk of 1 MB is mapped, zeroed by the kernel, and unmapped again. With `bench/worker_read.py` on a
+    By default every chunk of 1 MB is mapped, zeroed by the kernel, and unmapped again. For one stream of blocks on a
     busy machine this took the worker from 1.16 to 1.03 CPU-seconds a GB, and a client with the same settings from 1.35
     to 0.95. Another C library lacks the call; then it stays as it is.
     """

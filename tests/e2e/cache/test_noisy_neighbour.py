@@ -1,4 +1,4 @@
-"""One user scans three times the cache, pins all he can and floods the master; `bench/noisy_neighbour.py` has times."""
+"""One user scans three times the cache, pins all he can and floods the master; a benchmark has the times."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Typical ways to read data, as plans for the files that a storage has. Pure: `bench/cache_loads.py` uses them, too."""
+"""Typical ways to read data, as plans for the files that a storage has. Pure: the benchmarks use them, too."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ it is too high, the policy acts as LRU. That bounds how far any load stays below
 
 The policy knows ids and sizes only. `BlockStore` uses it for a worker's blocks, and `SimulatedCache` without any.
 Times are counts of uses. docs/internals/cache-policy.md compares the policy with others; after any change of a rule or
-a constant, run `bench/replay.py`.
+a constant, run `python -m bench policies`.
 """
 
 from __future__ import annotations

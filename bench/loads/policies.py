@@ -1,32 +1,25 @@
-"""Which policy gives the most hits? Replays typical loads against the workers' policy and well-known others.
-
-    python bench/replay.py [--blocks 64 250 1000] [--seeds 3] [WORD]
-
-Needs no cluster, and its results do not depend on the machine. Prints the table of docs/internals/cache-policy.md: the
-percentage of bytes that were hits, as the mean over all cache sizes and seeds, and our worst difference to LRU in any
-single run. WORD selects loads by their names; tests/support/cache_traces.py has them. Exits with 1 if a run is more
-than 5 points below LRU.
+"""The workers' eviction policy beside well-known others, on traces. The results do not depend on the machine.
 
 The other policies follow their papers, with sizes counted in bytes. A written block counts as a use that missed.
 """
 
 from __future__ import annotations
 
-import argparse
+import functools
 import heapq
 import math
-import sys
-from collections import Counter, OrderedDict
-from collections.abc import Callable
-from pathlib import Path
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Iterator
 from statistics import fmean
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from tests.support.cache_traces import BLOCK_BYTES, LOADS, Cache, Loads, Trace, hit_percent
+from tests.support.cache_traces import BLOCK_BYTES, LOADS, Loads, Trace, hit_percent
 
 from pyalluxio.worker.store import SimulatedCache
 
+from bench.runner import Cell, Tables, Way, benchmark
+from bench.site import Site
+
+CACHE_BLOCKS = (64, 250, 1000)
 BELOW_LRU_MAX = 5
 
 
@@ -204,46 +197,41 @@ class Belady(Other):
         return is_hit
 
 
-POLICIES: dict[str, Callable[[int, Trace], Cache]] = {
-    "LRU": lambda capacity, _: Lru(capacity),
-    "S3-FIFO": lambda capacity, _: S3Fifo(capacity),
-    "LIRS": lambda capacity, _: Lirs(capacity),
-    "W-TinyLFU": lambda capacity, _: TinyLfu(capacity),
-    "keep": lambda capacity, _: Keep(capacity),
-    "ours": lambda capacity, _: SimulatedCache(capacity),
-    "Belady": Belady,
+POLICIES = {
+    "lru": Way("LRU", lambda capacity, _: Lru(capacity)),
+    "s3-fifo": Way("S3-FIFO", lambda capacity, _: S3Fifo(capacity)),
+    "lirs": Way("LIRS", lambda capacity, _: Lirs(capacity)),
+    "w-tinylfu": Way("W-TinyLFU", lambda capacity, _: TinyLfu(capacity)),
+    "keep": Way("keep", lambda capacity, _: Keep(capacity)),
+    "ours": Way("ours", lambda capacity, _: SimulatedCache(capacity)),
+    "belady": Way("Belady", Belady),
 }
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("word", nargs="?", default="")
-    parser.add_argument("--blocks", type=int, nargs="+", default=[64, 250, 1000], help="sizes of the cache")
-    parser.add_argument("--seeds", type=int, default=3)
-    arguments = parser.parse_args()
-    print("| load |", " | ".join(POLICIES), "| ours − LRU, worst run |\n| --- |" + " ---: |" * (len(POLICIES) + 1))
-    means: dict[str, list[float]] = {name: [] for name in POLICIES}
-    worst = dict.fromkeys(POLICIES, math.inf)
-    for title, make in LOADS.items():
-        if arguments.word not in title:
-            continue
-        runs = []
-        for block_count in arguments.blocks:
-            for seed in range(arguments.seeds):
-                loads = Loads(block_count, seed)
-                trace = make(loads)
-                runs.append(
-                    {name: hit_percent(new(loads.capacity_bytes, trace), trace) for name, new in POLICIES.items()}
-                )
-        leads = {name: min(run[name] - run["LRU"] for run in runs) for name in POLICIES}
-        for name in POLICIES:
-            means[name].append(fmean(run[name] for run in runs))
-            worst[name] = min(worst[name], leads[name])
-        print(f"| {title} |", *(f"{each[-1]:.0f} |" for each in means.values()), f"{leads['ours']:+.1f} |", flush=True)
-    print("| **mean** |", *(f"{fmean(each):.0f} |" for each in means.values()), "|")
-    print("| **worst run, compared with LRU** |", *(f"{each:+.0f} |" for each in worst.values()), "|")
-    return int(worst["ours"] < -BELOW_LRU_MAX)
+@functools.lru_cache(len(CACHE_BLOCKS))
+def trace_of(load: str, block_count: int, seed: int) -> tuple[int, Trace]:
+    """Return the capacity of a cache, and the trace for it."""
+    loads = Loads(block_count, seed)
+    return loads.capacity_bytes, LOADS[load](loads)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def compare_with_lru(tables: Tables) -> Iterator[Cell]:
+    leads = defaultdict(list)  # by policy, the worst run of each load
+    for load, runs in tables.values("load").items():
+        for policy, percents in runs.items():
+            yield Cell("**mean**", policy, fmean(percents), "{:.0f}", "load", fmean)
+            if "LRU" in runs:
+                leads[policy].append(min(own - lru for own, lru in zip(percents, runs["LRU"], strict=True)))
+        if "ours" in leads:
+            yield Cell(load, "ours − LRU, worst run", leads["ours"][-1], "{:+.1f}", "load")
+    for policy, points in leads.items():
+        yield Cell("**worst run, compared with LRU**", policy, min(points), "{:+.0f}", "load")
+    assert min(leads["ours"], default=0) >= -BELOW_LRU_MAX, f"A run is more than {BELOW_LRU_MAX} points below LRU."
+
+
+@benchmark(POLICIES, loads=LOADS, rounds=3, derive=compare_with_lru)
+def policies(site: Site, way: Way, load: str) -> Iterator[Cell]:
+    """The percentage of bytes that are hits, as the mean of three cache sizes, and a seed for each round."""
+    for block_count in sorted({site.scaled(count, min(CACHE_BLOCKS)) for count in CACHE_BLOCKS}):
+        capacity_bytes, trace = trace_of(load, block_count, site.round - 1)
+        yield Cell(load, way.title, hit_percent(way.start(capacity_bytes, trace), trace), "{:.0f}", "load", fmean)

@@ -1,0 +1,1 @@
+"""The benchmarks behind the manual's figures: `python -m bench`. docs/internals/benchmarks.md explains the design."""

@@ -1,0 +1,1 @@
+"""The benchmarks, by subject. The command finds every function with `@benchmark` in these modules."""

@@ -1,0 +1,136 @@
+"""Writing: small objects, a checkpoint, and `cp` on a mounted folder."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import random
+import shutil
+import time
+import uuid
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from statistics import fmean
+
+from tests.support.waiting import wait_until
+
+from pyalluxio.cli.bench.loads import MB
+
+from bench import peers
+from bench.bucket import BUCKET
+from bench.interfaces import INTERFACES, NO_SHORT_CIRCUIT, WRITE_TYPE, Client, boto, drop_pages, mount
+from bench.meters import in_threads, seconds
+from bench.runner import Cell, Way, benchmark
+from bench.site import TIMEOUT_S, Site, output_of
+
+SMALL_BYTES, SHARDS = 4096, 8
+WRITE_TYPES = {"CACHE_THROUGH": "written through", "ASYNC_THROUGH": "asynchronous"}
+
+
+def until_stored(site: Site, sizes: dict[str, int]) -> None:
+    wait_until(lambda: sizes.items() <= site.bucket.sizes().items(), TIMEOUT_S, "all objects in the bucket")
+
+
+@benchmark({"direct": peers.DIRECT, **INTERFACES}, loads=WRITE_TYPES, rounds=3)
+def small_writes(site: Site, way: Way, load: str) -> Iterator[Cell]:
+    """Objects of 4 kB, one after the other into a new folder, and the requests until all are stored."""
+    site.is_read_only = False
+    if way is not peers.DIRECT:
+        client = site.once(way.start, {WRITE_TYPE: load, "alluxio.proxy.s3.writetype": load})
+    elif load == "CACHE_THROUGH":
+        client = site.once(way.start)
+    else:
+        return
+    folder, cell = uuid.uuid4().hex[:8], partial(Cell, way.title, WRITE_TYPES[load])
+    names = [f"{folder}/{number}" for number in range(site.scaled(30))]
+    site.bucket.counts()
+    for name in names:
+        yield cell(1000 * seconds(client.write, name, os.urandom(SMALL_BYTES)), "{:.1f} ms")
+    until_stored(site, dict.fromkeys(names, SMALL_BYTES))
+    yield cell(site.bucket.counts()["requests"] / len(names), "{:.2f}", "requests for an object", fmean)
+
+
+def uploader(site: Site) -> Client:
+    upload = boto(site.bucket.endpoint).upload_fileobj
+    return peers.DIRECT.start(site)._replace(write=lambda name, content: upload(io.BytesIO(content), BUCKET, name))
+
+
+def write_synced(folder: Path, name: str, content: bytes) -> None:
+    with (folder / name).open("wb") as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+
+
+by_network = partial(mount, properties=NO_SHORT_CIRCUIT)
+CACHE_ONLY = Way("mount with `MUST_CACHE`", partial(by_network, options="write_type=MUST_CACHE"))
+CHECKPOINT_WAYS = {
+    "disk": peers.DISK,
+    "cache": CACHE_ONLY,
+    "mount": Way("mount with default options", by_network),
+    "rclone": Way("rclone", peers.rclone),
+    "direct": Way("boto3, straight to the final keys", uploader),
+}
+
+
+@benchmark(CHECKPOINT_WAYS, is_fresh=True)
+def checkpoint(site: Site, way: Way) -> Iterator[Cell]:
+    """A checkpoint of 1 GB, written as 8 shards at once and an index, and the rename of its folder."""
+    shards = {f"shard-{number}": random.randbytes(site.scaled(1024 * MB) // SHARDS) for number in range(SHARDS)}
+    index = json.dumps(list(shards)).encode()
+    site.is_read_only, site.cache_bytes = False, site.scaled(8192, 1024) * MB
+    client = way.start(site)
+    folder, write = ("step.tmp", partial(write_synced, client.folder)) if client.folder else ("step", client.write)
+
+    began_s = time.perf_counter()
+    if client.folder:
+        (client.folder / folder).mkdir()
+    in_threads(SHARDS, lambda name: write(f"{folder}/{name}", shards[name]), shards)
+    write(f"{folder}/index.json", index)
+    rename_s = seconds(os.rename, client.folder / folder, client.folder / "step") if client.folder else 0
+    yield Cell(way.title, "the job continues after", time.perf_counter() - began_s)
+    yield Cell(way.title, "of which the rename takes", rename_s)
+    if way.start is by_network:
+        os.getxattr(client.folder / "step", "system.alluxio.persisted")  # waits, as a job would
+    if way not in (peers.DISK, CACHE_ONLY):
+        until_stored(site, {f"step/{name}": len(content) for name, content in {**shards, "index.json": index}.items()})
+        yield Cell(way.title, "the bucket has it after", time.perf_counter() - began_s)
+
+
+def write_originals(site: Site) -> dict[Path, str]:
+    folder, size_mb, count = site.new_folder(), site.scaled(1024), site.scaled(1000)
+    with (folder / "large").open("wb") as file:
+        file.writelines(random.randbytes(MB) for _ in range(size_mb))
+    (folder / "small").mkdir()
+    for number in range(count):
+        (folder / f"small/{number}").write_bytes(random.randbytes(SMALL_BYTES))
+    return {folder / "large": f"{size_mb:,} MB", folder / "small": f"{count:,} files of 4 kB"}
+
+
+MOUNTS = {"official": Way("official", peers.official_mount), "ours": Way("pyalluxio", mount)}
+
+
+@benchmark(MOUNTS, rounds=3, warms_up=True)
+def cp(site: Site, way: Way) -> Iterator[Cell]:
+    """`cp` on each cluster's own mount, on the worker's host.
+
+    MUST_CACHE keeps uploads out of the later steps. Files are dropped from the page cache before they are read.
+    """
+    site.has_bucket = False
+    (top := site.once(way.start, {WRITE_TYPE: "MUST_CACHE"}).folder / str(site.round)).mkdir()
+
+    def copy(title: str, source: Path, target: Path) -> Cell:
+        drop_pages(top.rglob("*"))
+        return Cell(title, way.title, seconds(output_of, "cp", "-r", source, target))
+
+    for original, title in site.once(write_originals).items():
+        inside, outside = top / original.name, original.with_name("copy")
+        yield copy(f"{title} into the mount", original, inside)
+        if original.is_file():
+            yield copy(f"{title} to `/dev/null`", inside, Path(os.devnull))
+        yield copy(f"{title} to the local disk", inside, outside)
+        output_of("diff", "-r", original, outside)
+        output_of("rm", "-r", outside)
+    shutil.rmtree(top)

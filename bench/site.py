@@ -1,0 +1,160 @@
+"""Where a load runs: a temporary folder, the bucket, a cluster before it, and all else that must end with them."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from functools import cached_property
+from multiprocessing.connection import Connection
+from pathlib import Path
+from typing import Any, NamedTuple, TypeVar
+
+from tests.support.e2e import cluster, mounted
+from tests.support.waiting import wait_until
+
+from pyalluxio.cli.bench.trial import QUOTA
+
+from bench import bucket
+from bench.bucket import BUCKET, Bucket
+
+ROOT = Path(__file__).resolve().parents[1]
+START_TIMEOUT_S, STOP_TIMEOUT_S, TIMEOUT_S = 180, 60, 3600
+
+T = TypeVar("T")
+
+
+class Missing(Exception):
+    """This machine lacks what a way needs; the text says how to get it."""
+
+
+def program(name: str, advice: str, folder: Path | None = None) -> str:
+    """Return the path of a program in `folder` or on the PATH. Raises Missing."""
+    path = shutil.which(name, path=folder) or shutil.which(name)
+    if path is None:
+        raise Missing(f"It needs {name}: {advice}")
+    return path
+
+
+def output_of(*words: str | Path, **options: Any) -> str:
+    """Run a program, which must succeed, and return what it has printed."""
+    done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S, check=False, **options)
+    assert done.returncode == 0, f"{words} has failed:\n{done.stdout[-2000:]}\n{done.stderr[-4000:]}"
+    return done.stdout
+
+
+class Child(NamedTuple):
+    """A Python process, and a pipe to it."""
+
+    pid: int
+    pipe: Connection
+
+    def receive(self) -> Any:
+        assert self.pipe.poll(TIMEOUT_S), f"Process {self.pid} has not replied within {TIMEOUT_S} s."
+        return self.pipe.recv()
+
+    def ask(self, request: object) -> Any:
+        self.pipe.send(request)
+        return self.receive()
+
+
+class Site(ExitStack):
+    """Starts each part at its first use. Until then, a load may change these attributes.
+
+    workers, worker  the number of the cluster's workers, and their further properties
+    cache_bytes      of all workers together
+    in_memory        the cluster has its journal and caches in /dev/shm
+    has_bucket       the cluster's /data is the bucket; otherwise it is the local folder `data`
+    is_read_only     how the cluster mounts the bucket
+    """
+
+    def __init__(self, scale: float, results: dict[str, object]) -> None:
+        super().__init__()
+        self.scale, self.round = scale, 1
+        self.workers, self.cache_bytes, self.in_memory = 1, 4 << 30, False
+        self.worker: dict[str, str] = {}
+        self.has_bucket = self.is_read_only = True
+        self._results = results
+        self._started: dict[object, Any] = {}
+
+    def scaled(self, amount: int, at_least: int = 1) -> int:
+        return max(at_least, int(amount * self.scale))
+
+    def once(self, start: Callable[..., T], *arguments: object) -> T:
+        """Return `start(site, *arguments)`, which runs only the first time. Later rounds and other ways share it."""
+        key = start, repr(arguments)
+        if key not in self._started:
+            self._started[key] = start(self, *arguments)
+        return self._started[key]
+
+    def require_same(self, load: str, result: object) -> None:
+        """Fail unless a load has had this result through all ways and in all rounds."""
+        assert self._results.setdefault(load, result) == result, f"The results of {load} differ between its runs."
+
+    def new_folder(self, *, in_memory: bool = False) -> Path:
+        parent = "/dev/shm" if in_memory else None
+        return Path(self.enter_context(tempfile.TemporaryDirectory(prefix="bench-", dir=parent)))
+
+    @cached_property
+    def data(self) -> Path:
+        """A local folder, whose files the bucket takes over at its start."""
+        (folder := self.new_folder() / BUCKET).mkdir()
+        return folder
+
+    def new_file(self, name: str) -> Path:
+        """Return the path for a file of `data`."""
+        (self.data / name).parent.mkdir(parents=True, exist_ok=True)
+        return self.data / name
+
+    @cached_property
+    def bucket(self) -> Bucket:
+        process = self.child(bucket.serve, self.data)
+        return Bucket(process.receive(), process.ask)
+
+    @cached_property
+    def cluster(self) -> cluster.Cluster:
+        options = self.bucket.options if self.has_bucket else None  # started first, so that it ends last
+        master = {} if options else {"alluxio.master.mount.table.root.ufs": str(self.data.parent)}
+        worker = {QUOTA: str(self.cache_bytes // self.workers), **self.worker}
+        folder = self.new_folder(in_memory=self.in_memory)
+        servers = self.enter_context(cluster.running(folder, workers=self.workers, master=master, worker=worker))
+        if options:
+            with servers.file_system() as fs:
+                fs.mount(f"/{BUCKET}", f"s3://{BUCKET}/", read_only=self.is_read_only, properties=options)
+        return servers
+
+    def host(self, client: Mapping[str, str]) -> mounted.Host:
+        """Return a new mount namespace, whose mounts disappear with it."""
+        if why := mounted.why_impossible():
+            raise Missing(why)
+        return self.enter_context(mounted.host(self.new_folder(), client))
+
+    def child(self, function: Callable[..., object], *arguments: object, method: str = "spawn") -> Child:
+        """Run `function(pipe, *arguments)` in another process."""
+        ours, theirs = multiprocessing.Pipe()
+        process = multiprocessing.get_context(method).Process(target=function, args=(theirs, *arguments))
+        with theirs:
+            process.start()
+        self.callback(ours.close)
+        self.callback(process.join, STOP_TIMEOUT_S)
+        self.callback(process.kill)
+        return Child(process.pid, ours)
+
+    def server(self, words: Sequence[str], is_ready: Callable[[], object], **variables: str) -> int:
+        """Start a program in a new folder, and return its process id once it is ready."""
+        log = self.new_folder() / "output"
+        with log.open("wb") as output:
+            process = subprocess.Popen(words, stdout=output, stderr=output, cwd=log.parent, env=os.environ | variables)
+        return self.supervise(process, is_ready, log)
+
+    def supervise(self, process: subprocess.Popen[Any], is_ready: Callable[[], object], log: Path) -> int:
+        """Return the id of a process once it is ready, and kill it at the end."""
+        self.callback(process.wait, STOP_TIMEOUT_S)
+        self.callback(process.kill)
+        wait_until(lambda: process.poll() is not None or is_ready(), START_TIMEOUT_S, f"the start of {process.args}")
+        assert process.returncode is None, log.read_text()[-3000:]
+        return process.pid
