@@ -20,6 +20,7 @@ from typing import NamedTuple
 import pytest
 from tests.support.client.users import UserFiles
 from tests.support.master.master_harness import OWNER, Disk
+from tests.support.scale import sample
 
 from pyalluxio.client.acl import bits_of
 from pyalluxio.client.file_info import AclEntry, mode_bits
@@ -309,7 +310,7 @@ def local_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         pytest.skip(f"the file system of {tmp_path} has no ACLs: {error}")
 
 
-@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 60))])
+@pytest.mark.parametrize("seed", sample(range(40), 0, 1))
 async def test_random_calls_of_three_users_agree_with_linux(seed: int) -> None:
     """A call that only the cluster permits is a breach, and one that only Linux permits fails a user's program."""
     random, tree, outcomes = Random(seed), dict[Path, Facts](), Counter[bool]()

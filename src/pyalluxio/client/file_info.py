@@ -124,6 +124,12 @@ class FileInfo(NamedTuple):
         return self.file_id < -1
 
     @property
+    def masked_mode(self) -> int:
+        """The mode without those permissions of the owning group that the mask of the ACL withholds."""
+        mask = next((entry.bits for entry in self.acl if entry.kind == "mask"), "rwx")
+        return self.mode & ~sum(0o040 >> place for place, letter in enumerate(mask) if letter == "-")
+
+    @property
     def is_sticky(self) -> bool:
         """Whether it is a directory in which users may delete, rename and replace only what they own."""
         return self.is_directory and STICKY in self.xattr

@@ -406,8 +406,8 @@ def test_an_overwrite_keeps_permissions_at_every_interface(doors: Doors) -> None
     s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
     check(b"parts")
     stream = int(rest.ask("POST", f"{calls.PATHS}{path}/create-file", b'{"overwrite": true}').body)
-    rest.ask("POST", f"{calls.STREAMS}/{stream}/write", b"rest")
-    rest.ask("POST", f"{calls.STREAMS}/{stream}/close")
+    rest.ask("POST", f"{calls.STREAMS}{stream}/write", b"rest")
+    rest.ask("POST", f"{calls.STREAMS}{stream}/close")
     check(b"rest")
     files = AlluxioFileSystem(properties=doors.site.certified("bob"), skip_instance_cache=True)
     with files.open(path, "wb") as file:

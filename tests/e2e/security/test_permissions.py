@@ -44,6 +44,17 @@ def test_python_reads_only_what_its_user_may(served: Cluster) -> None:
         assert not files.exists("/open/copy")
 
 
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+def test_the_storage_grants_a_group_nothing_that_the_mask_withholds(served: Cluster, write_type: str) -> None:
+    """It gets only a mode, which decides for its local users, and when the file is loaded again."""
+    with served.file_system() as files:
+        files.create_directory(f"/{write_type}")
+        files.set_acl(f"/{write_type}", "MODIFY", ["default:group::rwx", "default:user:ann:rwx"])
+        files.write_bytes(f"/{write_type}/f", b"a secret", mode=0o640, write_type=write_type)
+        files.persist(f"/{write_type}/f", wait_s=60)
+    assert (served.ufs / write_type / "f").stat().st_mode & 0o777 == 0o640
+
+
 def test_an_open_file_stays_readable_when_its_mode_changes(served: Cluster) -> None:
     """A reader asks the master again whenever a block has moved."""
 

@@ -74,7 +74,7 @@ async def _persist(files: PathCalls, config: PersistConfig, ordered_ms: int) -> 
             mount_id=config.mount_id,
             owner=file.owner,
             group=file.group,
-            mode=file.mode,
+            mode=file.masked_mode,
             xattr=file.xattr,
         )
         writer = await RemoteWriter.open(context.channel(address), command, WriteLimits())

@@ -136,7 +136,7 @@ class Attempt:
             mount_id=status.mount_id,
             owner=status.owner,
             group=status.group,
-            mode=status.mode,
+            mode=status.masked_mode,
             file_id=status.file_id,
             xattr=self.file.options.xattr,
         )

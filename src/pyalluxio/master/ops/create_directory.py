@@ -38,7 +38,9 @@ def plan(context: ReadContext, request: CreateDirectoryRequest) -> tuple[UfsStep
     resolution = mounts.resolve(request.path)
     owner, group = create_path.creator(context, found.deepest)
     acl = new_permissions.inherited(found.deepest, owner, group, request.mode, request.unmasked_mode)
-    target = MakeDirectory(request.path, resolution.ufs_path, resolution.mount.mount_id, acl.owner, acl.group, acl.mode)
+    target = MakeDirectory(
+        request.path, resolution.ufs_path, resolution.mount.mount_id, acl.owner, acl.group, acl.masked_mode
+    )
     if len(found.missing) == 1 and found.deepest.direct_children_loaded:
         target = replace(target, is_free=True)
     return (*create_path.parent_steps(context, found, request), target)

@@ -119,7 +119,8 @@ def parent_step(context: ReadContext, path: str, directory: Inode) -> MakeDirect
     """Return the step that stores an existing directory, since a path below it is about to be stored."""
     ufs_path, mount = context.mounts.resolve(path)
     is_implied = not key_folders.is_written(directory.xattr)
-    return MakeDirectory(path, ufs_path, mount.mount_id, directory.owner, directory.group, directory.mode, is_implied)
+    acl = directory.acl
+    return MakeDirectory(path, ufs_path, mount.mount_id, acl.owner, acl.group, acl.masked_mode, is_implied)
 
 
 def check_results(context: ReadContext, found: Lookup, request: CreateRequest, results: UfsResults) -> None:

@@ -116,7 +116,7 @@ def plan(context: ReadContext, inode_id: int, temp_ufs_path: str) -> tuple[UfsSt
             inode.length_bytes,
             inode.owner,
             inode.group,
-            inode.mode,
+            inode.acl.masked_mode,
             older_version.fingerprint_of(inode),
         )
     )

@@ -38,6 +38,11 @@ class Acl(Struct, frozen=True, gc=False):
     def is_extended(self) -> bool:
         return bool(self.users or self.groups)
 
+    @property
+    def masked_mode(self) -> int:
+        """The mode for a storage, which gets no ACL: the owning group has only what the mask leaves it."""
+        return self.mode & (0o707 | self.mask << 3) if self.mask is not None and self.is_extended else self.mode
+
 
 @lru_cache(maxsize=4096)
 def plain(owner: str, group: str, mode: int) -> Acl:

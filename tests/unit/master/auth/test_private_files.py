@@ -309,8 +309,13 @@ async def test_no_detour_passes_the_sticky_bit(site: Site) -> None:
     await site.ann.delete(SECRET)
 
 
-async def test_the_sticky_bit_of_a_stored_folder_is_loaded(site: Site, folder: Path) -> None:
+@pytest.mark.parametrize("how", ["replace", "overwrite"])
+async def test_a_stored_sticky_folder_guards_files_that_were_never_loaded(site: Site, folder: Path, how: str) -> None:
     (folder / "open").chmod(0o1777)
-    await site.eve.get_status("/local/open/g")
+    await site.eve.get_status("/local/open")
+    await site.eve.write_empty("/local/open/own")
     with pytest.raises(AccessDenied, match="sticky bit"):
-        await site.eve.delete("/local/open/g")
+        if how == "replace":
+            await site.eve.replace("/local/open/own", "/local/open/g")
+        else:
+            await site.eve.write_empty("/local/open/g", "ASYNC_THROUGH", overwrite=True, mode=0o644)

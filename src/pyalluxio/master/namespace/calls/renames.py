@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileReplaced
+from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
@@ -29,6 +30,8 @@ async def rename(
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
     if master.settings.is_secure and _may_be_directory(master, request.path):
         await metadata.load_before_claim(request.new_path)
+    if request.replaces_file or request.s3_overwrite:
+        await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -22,7 +21,7 @@ from pyalluxio.errors import (
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.load.loads import Loads
-from pyalluxio.master.namespace.calls import empty_prefixes, lost_versions
+from pyalluxio.master.namespace.calls import empty_prefixes, lost_versions, replaced_permissions
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.calls.overwritten_files import OverwrittenFiles
 from pyalluxio.master.namespace.calls.renames import rename
@@ -118,13 +117,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if writer.if_file_id is not None:
             creation.overwrite = True
         await self._metadata.load_before_claim(paths.parent(creation.path))
+        await replaced_permissions.load_overwritten(self._master, self._metadata, call.user, creation)
         is_looked_up = False
         if creation.write_type.is_through:
             loading = requests.metadata_wanted(request.options.commonOptions)
             is_looked_up = await self._prepare_through(call.user, creation, loading)
         else:
             await self._sync(request, creation.path, creation.write_type)
-            await self._load_permissions(call.user, creation)
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
         is_only_here = creation.overwrite and await self._is_only_here(call.user, creation)
@@ -143,17 +142,6 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
         return reply
-
-    async def _load_permissions(self, user: str, request: CreateFileRequest) -> None:
-        """Load a file that is to be overwritten in the background, if its storage has an owner and a mode for it."""
-        is_secure = self._master.settings.is_secure
-        if not (request.overwrite and request.write_type.is_async and (request.permissions_of or is_secure)):
-            return
-        with self._master.view(user) as context:
-            if self._master.under_storages.of_mount(context.mounts.mount_of(request.path).mount_id).is_object_store:
-                return
-        with suppress(StorageFailed):  # asynchronous writes go on during an outage
-            await self._metadata.load_path(request.path, Wanted())
 
     def _is_free(self, path: str) -> bool:
         """Return whether the storage lacked a path within its maximum age. A file that appears later is a conflict."""

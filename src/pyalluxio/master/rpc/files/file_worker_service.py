@@ -89,7 +89,9 @@ class FileSystemMasterWorkerService:
     def get_file_info(self, request: Any, call: Call) -> Any:
         with self._master.view(call.user) as context:
             info = get_status.by_id(context, request.fileId)
-        return messages.GetFileInfoPResponse(fileInfo=file_info_message(info))
+        message = file_info_message(info)
+        message.mode = info.acl.masked_mode  # the worker stores the file with it
+        return messages.GetFileInfoPResponse(fileInfo=message)
 
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
@@ -148,7 +150,7 @@ def _persist_file(order: Order) -> Any:
         length=inode.length_bytes,
         owner=inode.owner,
         group=inode.group,
-        mode=inode.mode,
+        mode=inode.acl.masked_mode,
         xattr=of_object(inode.xattr),
     )
     if order.ufs_path:

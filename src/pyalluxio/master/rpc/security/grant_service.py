@@ -175,7 +175,12 @@ def _to_write_object(context: ReadContext, question: Any) -> Any:
         raise AccessDenied(f'"{path}" was not created to be written through, so it gets no object from its writer.')
     target = question.targetUfsPath and _new_object(context, question.mountId, question.targetUfsPath)
     return Grant(
-        fileId=inode.id, ufsPath=ufs_path, targetUfsPath=target, owner=inode.owner, group=inode.group, mode=inode.mode
+        fileId=inode.id,
+        ufsPath=ufs_path,
+        targetUfsPath=target,
+        owner=inode.owner,
+        group=inode.group,
+        mode=inode.acl.masked_mode,
     )
 
 
