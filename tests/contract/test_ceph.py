@@ -17,7 +17,7 @@ from pyalluxio.ufs.attributes import Attributes, as_xattr, of_xattr
 
 pytestmark = [pytest.mark.full, pytest.mark.ceph]
 
-WRITERS, ROUNDS = 8, 10
+WRITERS, ROUNDS = 16, 25
 
 
 @pytest.fixture
@@ -47,6 +47,23 @@ class TestCeph(S3Contract):
         after = await store.describe(f"{root}/g", with_tags=True)
         assert before is not None and after is not None
         assert (of_xattr(after.xattr), after.content_hash) == (attributes, before.content_hash)
+
+    async def test_a_bucket_with_object_lock(self, ceph: CephServer) -> None:
+        """It keeps versions, so a deleted key has a marker, and its conditions take another path in Ceph."""
+        ceph.client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+        lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
+        ceph.client.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=lock)
+        store = ufs.open("s3://locked", ceph.options)
+        for name in ("a", "b"):
+            first = await store.write("/f", b"old", condition=ABSENT)
+            assert first is not None
+            await store.write("/f", b"new", condition=Condition(first.content_hash))
+            for stale in (ABSENT, Condition(first.content_hash)):
+                with pytest.raises(ConditionFailed):
+                    await store.write("/f", b"late", condition=stale)
+            await store.rename_file("/f", f"/{name}", condition=ABSENT)
+        assert ceph.keys("locked") == ["a", "b"] and await store.read("/b", 0, 9) == b"new"
+        await store.close()
 
     async def test_keys_of_other_programs(self, ceph: CephServer) -> None:
         for check in (check_strange_keys, check_full_placeholders):

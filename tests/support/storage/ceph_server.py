@@ -69,15 +69,12 @@ class CephServer(S3Server):
         self.tls_endpoint = tls_endpoint
         self.authority = authority
 
-    @property
-    def guest_options(self) -> dict[str, str]:
-        """The options of a mount for a user who may only do what `allow_guest` grants."""
-        return self.options | {"s3a.accessKeyId": GUEST, "s3a.secretKey": GUEST_SECRET}
-
     def allow_guest(self, bucket: str, statements: Sequence[Mapping[str, Any]]) -> None:
-        """Make the statements of a user's policy the policy of a bucket."""
-        principal = {"Principal": {"AWS": [f"arn:aws:iam:::user/{GUEST}"]}}
-        policy = {"Version": "2012-10-17", "Statement": [{**each, **principal} for each in statements]}
+        """Give `GUEST` the statements of a user's policy. The bucket's owner may read the objects that it writes."""
+        reading = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
+        grants = [(KEY_ID, reading), *((GUEST, each) for each in statements)]
+        named = [{**each, "Principal": {"AWS": [f"arn:aws:iam:::user/{user}"]}} for user, each in grants]
+        policy = {"Version": "2012-10-17", "Statement": named}
         self.client.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
 
 
