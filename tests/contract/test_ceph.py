@@ -49,7 +49,7 @@ class TestCeph(S3Contract):
         assert (of_xattr(after.xattr), after.content_hash) == (attributes, before.content_hash)
 
     async def test_a_bucket_with_object_lock(self, ceph: CephServer) -> None:
-        """It keeps versions, so a deleted key has a marker, and its conditions take another path in Ceph."""
+        """It keeps versions, and with those Ceph 16 fails every `If-Match`, and ignores `If-None-Match`."""
         ceph.client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
         lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
         ceph.client.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=lock)
@@ -64,6 +64,25 @@ class TestCeph(S3Contract):
             await store.rename_file("/f", f"/{name}", condition=ABSENT)
         assert ceph.keys("locked") == ["a", "b"] and await store.read("/b", 0, 9) == b"new"
         await store.close()
+
+    @pytest.mark.parametrize("is_overwrite", [True, False])
+    async def test_versions_are_turned_on_later(
+        self, store: Ufs, root: str, ceph: CephServer, is_overwrite: bool
+    ) -> None:
+        """From then on Ceph fails every `If-Match`, and ignores `If-None-Match`."""
+        condition = ABSENT
+        for content in (b"1", b"2"):
+            status = await store.write("/f", content, condition=condition)
+            assert status is not None
+            condition = Condition(status.content_hash)
+        ceph.client.put_bucket_versioning(
+            Bucket=root.removeprefix("s3://"), VersioningConfiguration={"Status": "Enabled"}
+        )
+        path = "/f" if is_overwrite else "/new"
+        await store.write(path, b"3", condition=condition if is_overwrite else ABSENT)
+        with pytest.raises(ConditionFailed):
+            await store.write(path, b"late", condition=ABSENT)
+        assert await store.read(path, 0, 9) == b"3"
 
     async def test_keys_of_other_programs(self, ceph: CephServer) -> None:
         for check in (check_strange_keys, check_full_placeholders):

@@ -135,6 +135,23 @@ async def test_copies_are_probed_by_themselves(odd: OddService, s3: S3Server, bu
     assert s3.keys(bucket) == ["free", "source", "taken"]
 
 
+async def test_a_service_that_changes_after_the_probe(store: Ufs, odd: OddService) -> None:
+    """Once a bucket of Ceph 16 has versions, no overwrite would be stored until all servers restart."""
+    await check_conditions(store)
+    odd.answer(lambda request: "if-match" in request.headers, FAILED)
+    await store.write("/f", b"new", condition=await version_of(store, "/f"))
+    assert await store.read("/f", 0, 9) == b"new"
+
+
+async def test_a_refusal_counts_more_than_a_comparison(store: Ufs, odd: OddService) -> None:
+    """A stale reply to a HEAD must not let a write go without its condition, over another program's version."""
+    await store.write("/f", b"kept")
+    odd.answer(lambda request: "if-match" in request.headers and not is_probe(request), FAILED)
+    with pytest.raises(ConditionFailed):
+        await store.write("/f", b"new", condition=await version_of(store, "/f"))
+    assert await store.read("/f", 0, 9) == b"kept"
+
+
 async def test_a_lost_reply_to_the_probe_does_not_turn_conditions_off(
     store: Ufs, odd: OddService, s3: S3Server, bucket: str
 ) -> None:

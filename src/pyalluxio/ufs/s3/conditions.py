@@ -10,6 +10,9 @@ both where it holds and where it does not. Unless the service has passed both te
 the request. Many services only check PutObject. So a copy to a free key, the usual rename, is tried separately, and
 other copies and completions are always compared there.
 
+Ceph 16 decides no condition in a bucket with versions, and these can be turned on at any time. So the tests are
+repeated when replies begin or cease to have a version, and when `If-Match` fails although it holds.
+
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
 """
 
@@ -34,6 +37,8 @@ log = logging.getLogger(__name__)
 
 CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
 _CONFLICTS = ("ConditionalRequestConflict", "OperationAborted")
+# Ceph 16 answers the loser of a race with 500, and botocore stops repeating those when there are many.
+_LOST_RACE = "UnknownError"
 
 # Sends a request with botocore, and raises botocore's errors.
 Send = Callable[..., Awaitable[Any]]
@@ -78,6 +83,7 @@ class ConditionalWrites:
         self._encryption = encryption
         self.is_trusted = False  # the service is known to decide all conditions
         self._support: dict[tuple[str, str], _Support] = {}  # by operation and header
+        self._has_versions = False
         self._probing = asyncio.Lock()
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
@@ -88,8 +94,8 @@ class ConditionalWrites:
 
         Raises:   ConditionFailed, and the errors of `reason`.
         """
-        variants = [] if condition is None else await self._header_variants(operation, key, condition)
-        headers = variants.pop(0) if variants else {}
+        headers = {} if condition is None else (await self._header_variants(operation, key, condition))[0]
+        failed: list[dict[str, str]] = []
         retry, was_repeated = Retry(CONFLICT_RETRIES), False
         while True:
             try:
@@ -98,6 +104,7 @@ class ConditionalWrites:
                 code, reason = code_of(error), self._reason(error, key)
                 was_repeated = was_repeated or _was_repeated(error)
             else:
+                self._note_versions(operation, reply)
                 return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
             if operation == "complete_multipart_upload" and code in _CONFLICTS:
@@ -114,17 +121,22 @@ class ConditionalWrites:
                 self._refused.update((operation, header) for header in headers)
                 warn_of_gap(f"The bucket {self._bucket}", condition)
                 return etag
-            if is_refusal and variants:
+            if is_refusal and "IfMatch" in headers and not self.is_trusted:
                 await self._objects.compare(key, condition)
-                headers = variants.pop(0)
-                continue
+                failed.append(headers)
+                self._support.clear()  # it holds, so the probe's result may be outdated
+                variants = await self._header_variants(operation, key, condition)
+                if untried := [each for each in variants if each not in failed]:
+                    headers = untried[0]
+                    continue
             if is_refusal and operation != "copy_object":
                 raise condition.failure(f"{self._bucket}/{key}")
             if is_refusal or code == "NoSuchUpload":
                 # A copy has a condition for its source, too, and a conflict ends an upload.
                 await self._objects.compare(key, condition)
-            if code != "ConditionalRequestConflict" or (pause_s := retry.delay_s()) is None:
+            if code not in ("ConditionalRequestConflict", _LOST_RACE) or (pause_s := retry.delay_s()) is None:
                 raise reason
+            was_repeated = was_repeated or code == _LOST_RACE  # other failures have that code, too
             await asyncio.sleep(pause_s)
 
     async def _after_conflict(self, key: str, find_own: FindOwn | None) -> str:
@@ -151,7 +163,7 @@ class ConditionalWrites:
         )
 
     async def _header_variants(self, operation: str, key: str, condition: Condition) -> list[dict[str, str]]:
-        """Return the ways to send a condition, after a comparison if the service may not decide it."""
+        """Return one or more ways to send a condition, after a comparison if the service may not decide it."""
         header = "IfNoneMatch" if condition == ABSENT else "IfMatch"
         if (operation, header) in self._refused:
             support = _Support(())
@@ -167,9 +179,15 @@ class ConditionalWrites:
                 support = _Support(support.formats)
         if not support.is_decided:
             await self._objects.compare(key, condition)
-        return [{header: each.format(condition.content_hash)} for each in support.formats]
+        return [{header: each.format(condition.content_hash)} for each in support.formats] or [{}]
 
     # --- probing ---------------------------------------------------------------------------------------------------
+
+    def _note_versions(self, operation: str, reply: Any) -> None:
+        has_versions = reply.get("VersionId", "null") != "null"
+        if operation == "put_object" and has_versions != self._has_versions:
+            self._has_versions = has_versions
+            self._support.clear()
 
     async def _probed(self, operation: str, header: str, beside: str) -> _Support:
         """Return how the service treats a header; the first call tries it.
@@ -206,6 +224,7 @@ class ConditionalWrites:
                     stored.add(key)
                 return None
             stored.add(key)
+            self._note_versions(request, reply)
             return _etag(reply)
 
         unknown = _Support(_FORMATS[header])
