@@ -12,7 +12,16 @@ from tests.support.master.dict_store import DictStore
 from tests.support.master.inodes import inode
 
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobState, LoadJobEntry, TokenEntry, TtlAction, UfsMode
+from pyalluxio.journal.entries import (
+    JobEntry,
+    JobProgressEntry,
+    JobState,
+    LoadJobEntry,
+    PublicationEntry,
+    TokenEntry,
+    TtlAction,
+    UfsMode,
+)
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
@@ -32,6 +41,7 @@ from pyalluxio.master.state.tx import (
     OPERATIONS,
     PATH_PROPERTIES,
     PINNED,
+    PUBLICATIONS,
     PUBLISHING,
     REPLICATION_LIMITED,
     REVOKED_CERTIFICATES,
@@ -135,6 +145,10 @@ ROWS: dict[str, tuple[Any, list[tuple[Any, Any]]]] = {
     "job progress": (JOB_PROGRESS, [(7, JobProgressEntry(7, 9, 2, "/p/ü", 3, (1, 2), *range(1, 11)))]),
     "job failures": (JOB_FAILURES, [((7, 0), ("/p/ü", "why", 5)), ((7, 1), ("/q", "", 0))]),
     "tokens": (TOKENS, [("ab", TokenEntry("ab", "ann", 5, 9, True, ("/ü",), ("staff",), "why", "bob", "token:cd"))]),
+    "publications": (
+        PUBLICATIONS,
+        [((7, 1 << 62), PublicationEntry(7, 1 << 62, "hidden", 1, "/f", xattr={"a": b"\xff"}))],
+    ),
     "revoked certificates": (REVOKED_CERTIFICATES, [("0A1B", 5)]),
     "meta": (META, [("applied", b"\x00\xff")]),
 }

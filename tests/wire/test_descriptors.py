@@ -71,7 +71,7 @@ ADDITIONS = {
         "grant": 10040,
     },
     "alluxio.grpc.block.ReadResponse": {"crc32c": 10001, "chunkChecksum": 10002},
-    "alluxio.grpc.block.WriteResponse": {"comparesChecksums": 10010},
+    "alluxio.grpc.block.WriteResponse": {"comparesChecksums": 10010, "isCached": 10011},
     "alluxio.grpc.block.Block": {"crc32c": 10001},
     "alluxio.grpc.block.LoadRequest": {
         "blockIdsToVerify": 10001,
@@ -192,10 +192,11 @@ ADDITIONS = {
         "onlyBlockId": 10002,
         "isDeferred": 10003,
         "knowsIfFileId": 10004,
+        "publishesOnce": 10005,
     },
     "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001, "lengthBytes": 10002},
     "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001, "xattr": 10002, "nextRename": 10003},
-    "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001},
+    "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001, "isRenamed": 10002},
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},
     "alluxio.grpc.file.ListStatusPartialPResponse": {"keys": 10001},
     "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002, "isKey": 10003},
@@ -238,6 +239,8 @@ ADDITIONS = {
         "token_removed": 10031,
         "certificate_revoked": 10032,
         "certificate_restored": 10033,
+        "publication": 10040,
+        "publication_closed": 10041,
     },
     "alluxio.grpc.file.PersistFile": {"tempUfsPath": 10001, "fileInfo": 10002},
     "alluxio.grpc.block.BlockHeartbeatPResponse": {
@@ -258,6 +261,8 @@ ADDED_MESSAGES = {
     "proto2 alluxio.proto.journal.TokenRemovedEntry",
     "proto2 alluxio.proto.journal.CertificateRevokedEntry",
     "proto2 alluxio.proto.journal.CertificateRestoredEntry",
+    "proto2 alluxio.proto.journal.PublicationEntry",
+    "proto2 alluxio.proto.journal.PublicationClosedEntry",
 }
 
 

@@ -501,6 +501,38 @@ class CertificateRestoredEntry(Struct):
     serial: str
 
 
+class PublicationEntry(Struct):
+    """A worker may store an object at the key of `path`; see `master/ops/publication_state.py`.
+
+    number         chosen by the worker for this attempt
+    length, content_hash, digest  of the object, as far as they are known; the hash is a prediction unless `is_stored`
+    replaced_hash  of the object that it replaces, "" for none; `replaced_id` is the file that a hidden one replaces
+    may_overwrite  its writer has no condition
+    is_final       the object stays even if its writer fails; its file then gets `acl` and `xattr`
+    """
+
+    file_id: int
+    number: int
+    kind: str
+    mount_id: int
+    path: str
+    length: int = -1
+    content_hash: str = ""
+    digest: str = ""
+    replaced_hash: str = ""
+    replaced_id: int = -1
+    may_overwrite: bool = False
+    is_final: bool = False
+    is_stored: bool = False
+    acl: AccessControlList | None = None
+    xattr: dict[str, bytes] | None = None
+
+
+class PublicationClosedEntry(Struct):
+    file_id: int
+    number: int
+
+
 # --- entries of older versions: read, never written ------------------------------------------------------------------
 
 
@@ -582,6 +614,8 @@ Entry = (
     | TokenRemovedEntry
     | CertificateRevokedEntry
     | CertificateRestoredEntry
+    | PublicationEntry
+    | PublicationClosedEntry
     | CatalogEntry
     | AsyncPersistRequestEntry
     | CompleteFileEntry

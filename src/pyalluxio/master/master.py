@@ -53,7 +53,8 @@ from pyalluxio.master.persist.held_files import HeldFiles
 from pyalluxio.master.persist.overflowed_blocks import OverflowedBlocks
 from pyalluxio.master.persist.persistence import Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
-from pyalluxio.master.persist.target_writes import TargetWrites
+from pyalluxio.master.persist.publications import Publications
+from pyalluxio.master.persist.reconciler import Reconciler
 from pyalluxio.master.replication.replication import Replication
 from pyalluxio.master.replication.worker_calls import WorkerCalls
 from pyalluxio.master.restarting_task import restarted
@@ -248,14 +249,14 @@ class Master:
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
         self.lost_files = LostFileWatch(store, self.block_master, self.overflowed, conf)
-        copier = BlockCopier(
+        self._copier = BlockCopier(
             self.file_system.under_storages, self._holder_addresses, options, stored_at=self.overflowed.path
         )
         fetches = BlockFetches(options)
         self.persistence = Persistence(
             self.file_system,
             self.block_master.registry.blocks.workers_of,
-            copier.write,
+            self._copier.write,
             conf.duration_ms("alluxio.master.persistence.max.total.wait.time"),
             self._registration_count,
             self.overflowed.__contains__,
@@ -299,8 +300,11 @@ class Master:
             WorkerCalls(options),
             conf.duration_ms("alluxio.master.replication.check.interval"),
         )
-        self.target_writes = TargetWrites(self.file_system, self.metadata.resync)
-        self.given_up_files = GivenUpFiles(self.file_system, self.target_writes)
+        block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
+        self.reconciler = Reconciler(self.file_system, self.persistence, self.overflowed.needs, block_size_bytes)
+        self.publications = Publications(self.file_system, self.reconciler, self.persistence, self.metadata.resync)
+        self.persistence.publications = self.publications
+        self.given_up_files = GivenUpFiles(self.file_system, self.publications)
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -401,6 +405,7 @@ class Master:
             self.metadata.declare_stale("/")
         self.masters.clear(self.clock.now_ms())
         self.block_master.gained_leadership()
+        self.reconciler.take_over()
         await self._complete_changes()
         self.persistence.finish_publications()
         await asyncio.sleep(0)  # lets them take their locks
@@ -413,6 +418,7 @@ class Master:
         )
         self._spawn(checks.run(), "periodic-checks", self._leading_tasks)
         self._spawn(restarted(self._drain.run, "worker-drain"), "worker-drain", self._leading_tasks)
+        self._spawn(restarted(self.reconciler.run, "reconciler"), "reconciler", self._leading_tasks)
         self._spawn(restarted(self.given_up_files.run, "given-up-files"), "given-up-files", self._leading_tasks)
         self._spawn(restarted(self.overflowed.run, "overflowed-blocks"), "overflowed-blocks", self._leading_tasks)
         self._spawn(restarted(self.lost_files.run, "lost-files"), "lost-files", self._leading_tasks)
@@ -495,7 +501,7 @@ class Master:
                 case PersistFile() if led:
                     self.persistence.add(effect.inode_id, effect.wait_ms)
                 case DeleteGivenUp() if led:
-                    self.given_up_files.add(effect.inode_id, effect.path)
+                    self.given_up_files.add(effect.inode_id)
                 case MountRemoved():
                     self._spawn(
                         self.file_system.under_storages.forget(effect.mount.mount_id),
@@ -503,24 +509,33 @@ class Master:
                         self._tasks,
                     )
 
-    def is_readable(self, block_id: int) -> bool:
-        """Return whether a responding worker has a block, or the under storage has it by itself.
+    async def are_readable(self, block_ids: Sequence[int]) -> bool:
+        """Return whether each block has overflowed, or is on a worker that has shown a sign of life since this call.
 
-        Raises:   Unavailable: its workers have missed heartbeats, but too few to tell. Clients repeat the call.
+        Raises:   Unavailable: a block's workers are silent, but not for long enough to tell. Clients repeat the call.
         """
-        registry = self.block_master.registry
-        if block_id in self.overflowed:
-            return True
-        if not self.block_master.locations(block_id) or block_id in registry.blocks.missing:
+        blocks, began_ms = self.block_master.registry.blocks, self.clock.now_ms()
+        cached = [block_id for block_id in block_ids if block_id not in self.overflowed]
+        if any(block_id in blocks.missing or not self.block_master.locations(block_id) for block_id in cached):
             return False
-        holders = filter(None, map(registry.worker, registry.blocks.workers_of(block_id)))
-        silent_ms = min((self.clock.now_ms() - worker.last_contact_ms for worker in holders), default=0)
-        if silent_ms > OVERDUE_HEARTBEATS * self.conf.duration_ms("alluxio.worker.block.heartbeat.interval"):
-            raise Unavailable(
-                f"The workers with block {block_id} have been silent for {silent_ms / 1000:.0f} s, so it is not known "
-                "whether the newest version of its file can still be read; try again."
-            )
+        interval_ms = self.conf.duration_ms("alluxio.worker.block.heartbeat.interval")
+        for block_id in {frozenset(blocks.workers_of(block_id)): block_id for block_id in cached}.values():
+            silent_ms = began_ms - self._heard_ms(block_id)
+            if 0 < silent_ms <= OVERDUE_HEARTBEATS * interval_ms:
+                if await self._copier.can_read(block_id):
+                    continue
+                await asyncio.sleep(interval_ms / 1000)  # a firewall may let workers call masters, but not the reverse
+            if self._heard_ms(block_id) < began_ms:
+                raise Unavailable(
+                    f"The workers with block {block_id} have been silent for {silent_ms / 1000:.0f} s, so it is not "
+                    "known whether the newest version of its file can still be read; try again."
+                )
         return True
+
+    def _heard_ms(self, block_id: int) -> int:
+        registry = self.block_master.registry
+        holders = filter(None, map(registry.worker, registry.blocks.workers_of(block_id)))
+        return max((worker.last_contact_ms for worker in holders), default=0)
 
     def _holder_addresses(self, block_id: int) -> list[Any]:
         return [location.workerAddress for location in self.block_master.locations(block_id)]
@@ -536,6 +551,7 @@ class Master:
     async def commit_block_in_ufs(self, block_id: int, length: int) -> None:
         """Record a block that is stored in the under storage by itself; for the block master."""
         self.overflowed.add(block_id)
+        await self.overflowed.journal(block_id)
         await self.commit_block(block_id, length)
 
     async def record_removal(self, name: str, removal: removals.Removal | None) -> None:

@@ -17,6 +17,7 @@ PERSISTENCE_FOLDER = ".alluxio_ufs_persistence"
 # For files that met another program's when they were persisted. Unlike the others, it is synced and shown to clients.
 CONFLICTS_FOLDER = ".alluxio_conflicts"
 _BLOCKS_FOLDER = ".alluxio_ufs_blocks.alluxio.0x1D91AC0E01AB0165.tmp"
+CHECKSUMS_SUFFIX = ".checksums"  # of the file beside such a block
 
 # The content, or the temporary file of a store that needs one.
 _NAME = re.compile(r"(\d+)\.alluxio\.0x([0-9A-F]{16})\.tmp(\.alluxio\.0x[0-9A-F]{16}\.tmp)?")
@@ -56,3 +57,9 @@ def overflow_folder(mount_uri: str) -> str:
 def overflow_path(mount_uri: str, block_id: int) -> str:
     """Return the under-storage path of a block."""
     return f"{overflow_folder(mount_uri)}/{block_id}"
+
+
+def overflowed_block_of(path: str) -> int | None:
+    """Return the id of the block whose content or checksums are at a path; None for any other path."""
+    folder, _, name = path.removesuffix(CHECKSUMS_SUFFIX).rpartition("/")
+    return int(name) if folder.endswith(f"/{_BLOCKS_FOLDER}") and name.isdecimal() else None

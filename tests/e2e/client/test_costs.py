@@ -98,19 +98,19 @@ def write_in_a_block(fs: FileSystem, number: int) -> None:
         pytest.param(
             lambda fs, n: fs.write_bytes("/first0", b"x", overwrite=True),
             1,
-            "CreateFile PutBlock CompleteFile Rename",
+            "CreateFile PutBlock CompleteFile",
             id="overwrite",
         ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/t{n}", b"x", write_type="CACHE_THROUGH"),
             3,
-            "CreateFile getServiceVersion PutFile PutBlock CompleteFile",
+            "CreateFile PutFile CompleteFile",
             id="write through",
         ),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/o{n}", b"x", write_type="CACHE_THROUGH", overwrite=True),
             3,
-            "CreateFile getServiceVersion PutFile PutBlock CompleteFile",
+            "CreateFile PutFile CompleteFile",
             id="write through, may replace",
         ),
         pytest.param(write_in_a_block, 3, "CreateFile GetNewBlockIdForFile PutBlock CompleteFile", id="unknown length"),

@@ -44,14 +44,11 @@ CLIENT = {"alluxio.user.block.read.retry.max.duration": "120s"}
 # Little enough that blocks are evicted all the time.
 WORKER = {"alluxio.worker.ramdisk.size": "600KB"}
 
-# Operations and faults that are left out, since what they find is not mended yet: one a line.
-KNOWN: tuple[str, ...] = ()
-
 
 async def test_every_read_agrees_with_what_was_acknowledged(tmp_path: Path) -> None:
     """A cache that returns an old, cut or mixed file once in a million reads spoils every result computed from it."""
     seed = int(os.environ.get("SEED") or random.SystemRandom().getrandbits(32))
-    without = os.environ.get("PYALLUXIO_CHURN_WITHOUT", ",".join(KNOWN)).split(",")
+    without = os.environ.get("PYALLUXIO_CHURN_WITHOUT", "").split(",")
     print(f"SEED={seed} PYALLUXIO_CHURN_WITHOUT={','.join(without)}")
     rng, log = random.Random(seed), Log()
     with (

@@ -1,8 +1,9 @@
 """The bucket, behind the interface of object stores. The real `ObjectUfs` makes directories and renames of it.
 
 A request takes effect at one instant, and its caller does not know which: once it is sent, it also takes effect if the
-caller is cancelled or killed, and its reply may be lost. An upload in parts stays open until it is completed or
-aborted. Both mounts use this bucket, with different prefixes.
+caller is cancelled or killed, and its reply may be lost. The request that stores an upload may even take effect after
+its caller has seen it fail. An upload in parts stays open until it is completed or aborted.
+Both mounts use this bucket, with different prefixes.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import math
 import random
 import zlib
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from pyalluxio.errors import AlluxioError, UfsError, UfsFileDoesNotExist
@@ -29,6 +31,7 @@ if TYPE_CHECKING:
 SCHEME = "sim"
 LATENCY_S = 0.004
 TIMEOUT_S = 6.0
+LATE_S = 8.0
 PIECE_BYTES = 100_000
 PART_BYTES = 200_000
 
@@ -55,8 +58,10 @@ class Bucket:
         self.is_away = False
         self.is_silent = False
         self.delay_s = 0.0
+        self.skew_s = (cluster.seed % 3 - 1) * 60.0  # of its clock
         self.troubled_s = -math.inf  # until when a request has failed, or was very slow
-        self.failure_count = 0
+        self.late_count = 0  # so many of the next uploads fail, and take effect afterwards
+        self.late_until_s = -math.inf
         # Uploads and downloads that were begun and not ended.
         self.transfers: dict[object, tuple[Process, str]] = {}
 
@@ -71,7 +76,7 @@ class Bucket:
         if condition is not None:
             condition.check(key, self.objects[key].stored.content_hash if key in self.objects else None)
         content_hash = _hash_of(data)
-        now_ms = int((EPOCH_S + UPTIME_S + self._cluster.now_s) * 1000)
+        now_ms = int((EPOCH_S + UPTIME_S + self.skew_s + self._cluster.now_s) * 1000)
         self.objects[key] = Object(Stored(key, len(data), now_ms, content_hash), data)
         self._changed(key, f"stores {key}, {len(data)} bytes")
         return content_hash
@@ -87,6 +92,25 @@ class Bucket:
     def _troubled(self, seconds: float) -> None:
         self.troubled_s = max(self.troubled_s, self._cluster.now_s + seconds)
 
+    async def upload(self, effect: Callable[[], _T]) -> _T:
+        """Like `request`; but one that fails may be held up on its way, as by a proxy."""
+        cluster, rng = self._cluster, self._rng
+        if not (self.late_count or ((self.is_away or self.is_silent) and rng.random() < 0.3)):
+            return await self.request(effect)
+
+        def arrive() -> None:
+            cluster.count("fault: request applied after its failure")
+            with suppress(AlluxioError):
+                effect()
+
+        self.late_count = max(0, self.late_count - 1)
+        fails_s = rng.random() * rng.choice([0.01, 1.0])
+        arrives_s = fails_s + rng.random() * rng.choice([0.05, 1.0, LATE_S])
+        self.late_until_s = max(self.late_until_s, cluster.now_s + arrives_s)
+        cluster.after(arrives_s, arrive)
+        await asyncio.sleep(fails_s)
+        raise UfsError("The simulated bucket does not answer in time.")
+
     async def request(self, effect: Callable[[], _T]) -> _T:
         """Send a request; return the result of its effect."""
         cluster, rng = self._cluster, self._rng
@@ -96,7 +120,6 @@ class Bucket:
                 self._troubled(2 * self.delay_s)
             await asyncio.sleep(self.delay_s * rng.random())
         if self.is_away or self.is_silent:
-            self.failure_count += 1
             cluster.count(f"fault: request to a bucket that is {'away' if self.is_away else 'silent'}")
             wait_s = rng.random() * rng.choice([0.01, 1.0]) if self.is_away else TIMEOUT_S
             self._troubled(wait_s)
@@ -114,7 +137,6 @@ class Bucket:
         cluster.after(arrives_s, arrive)
         await asyncio.sleep(arrives_s + 1e-6 + (LATENCY_S + self.delay_s) * rng.random())
         if self.is_away:
-            self.failure_count += 1
             self._troubled(0.0)
             cluster.count("fault: reply of the bucket lost")
             raise UfsError("The simulated bucket does not answer in time.")
@@ -256,7 +278,7 @@ class _Upload(UfsWriter):
     async def close(self, *, condition: Condition | None = None) -> str | None:
         # Like the real writers, it aborts the upload if that cannot be completed.
         try:
-            return await self._bucket.request(
+            return await self._bucket.upload(
                 lambda: self._bucket.store(self._key, bytes(self._data), condition=condition)
             )
         finally:

@@ -7,15 +7,13 @@ workers' disks. The committed namespace only says which blocks make up a file, a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import LOST, PERSISTED
-from pyalluxio.master.ops.write_through import published
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
-from pyalluxio.master.state.intents import TARGET
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.tx import INODES, PUBLICATIONS
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Checker, check
 from tests.sim.cluster.history import ABSENT, Change, Content, Outcome
@@ -47,25 +45,11 @@ CHECKS = (
     OLDER_STAYS,
     MOVED_FIRST,
 )
-# A limit that docs/architecture.md states: the leader cannot always tell such an object from another program's. Runs
-# report it, and do not fail.
-UNREPORTED_OBJECT = "an object is loaded without its metadata if its worker could not report that it is stored"
-# Another stated limit: the object has replaced the older one, or other programs may have seen it, so it has to stay.
-UNFINISHED_AT_TARGET = "an object is loaded from its final key if its hidden file could not be completed"
-# A third one: the object of a file that has gone is only recognized by a predicted hash in the leader's memory.
-UNCONFIRMED_OBJECT = "a file that is deleted, renamed or replaced returns, if the bucket failed while it was published"
+ADOPTED = "done: the object of a failed write gets its file"
 CACHE_ONLY = ("MUST_CACHE", "TRY_CACHE")
 
 # The offset, the number of bytes that were requested (None: all), and those that were returned.
 Piece = tuple[int, int | None, bytes]
-
-
-class _Unrecorded(NamedTuple):
-    """An object at the path of a file that does not record it yet, and the bucket's failures before it was stored."""
-
-    path: str
-    inode: Inode
-    failure_count: int
 
 
 class QuorumChecker(Checker):
@@ -75,7 +59,7 @@ class QuorumChecker(Checker):
 
     def _follow(self, index: int, store: SimStore, changes: dict[str, dict[Any, Any]]) -> None:
         if INODES.name in changes:
-            self._sim.data_checker.committed(store)
+            self._sim.data_checker.committed(store, settles=PUBLICATIONS.name in changes)
 
 
 class DataChecker:
@@ -92,66 +76,30 @@ class DataChecker:
         self._held: dict[str, bytes | None] = {}  # by path, what it had after the last step
         self._objects: dict[str, bytes | None] = {}
         self._lost: set[tuple[int, str]] = set()  # file ids and paths: a rename under way moves the older version
-        self._unrecorded: dict[str, _Unrecorded] = {}  # by key
-        self._orphans: dict[str, str] = {}  # by key: the known fault that has left an object without its file
-        self._targets: dict[int, str] = {}  # by the id of a hidden file that has not arrived there: its target
 
     def inode(self, path: str) -> Inode | None:
         return self.inodes.get(path)
 
-    def committed(self, store: SimStore) -> None:
+    def committed(self, store: SimStore, *, settles: bool) -> None:
+        """settles  the commit has changed a publication"""
         view = store.read()
         before, self.inodes = self.inodes, {path_of(view, inode): inode for _, inode in view.scan(INODES)}
         known_ids = {inode.id for inode in before.values()}
-        self._follow_unrecorded()
-        self._follow_targets()
         for path in sorted(before.keys() | self.inodes.keys()):
             if (state := _state(self.inodes.get(path))) != _state(before.get(path)):
                 self._cluster.trace("master", f"{path}: {state}")
                 self.is_due = True
                 if path in PATHS and path in self.inodes and self.inodes[path].id not in known_ids:
-                    self._check_new_file(path, before.get(path))
+                    self._check_new_file(path, before.get(path), settles=settles)
 
-    def object_changed(self, key: str) -> None:
-        self.is_due = True
-        self._unrecorded.pop(key, None)
-        self._orphans.pop(key, None)
-        bucket = self._cluster.bucket
-        for path in PATHS:
-            if key_of(path) == key and key in bucket.objects and (inode := self.inode(path)) and _is_storing(inode):
-                self._unrecorded[key] = _Unrecorded(path, inode, bucket.failure_count)
-        if any(key_of(path) == key for path in self._targets.values()):
-            self._orphans[key] = UNFINISHED_AT_TARGET
+    def _check_new_file(self, path: str, before: Inode | None, *, settles: bool) -> None:
+        """A file that is complete and persisted from its start was loaded from the bucket.
 
-    def _follow_targets(self) -> None:
-        for path, inode in self.inodes.items():
-            if TARGET in (inode.xattr or {}) and paths.without_mark(path) in PATHS:
-                self._targets[inode.id] = paths.without_mark(path)
-            elif self._targets.get(inode.id) == path:
-                del self._targets[inode.id]
-                self._orphans.pop(key_of(path), None)
-
-    def _follow_unrecorded(self) -> None:
-        """Notice the known faults, by which a file leaves its object behind; from then on it is another program's."""
-        for key, (path, stored_for, failure_count) in list(self._unrecorded.items()):
-            inode = self.inode(path)
-            if inode is not None and inode.id == stored_for.id:
-                if not _is_storing(inode):
-                    del self._unrecorded[key]
-                continue
-            del self._unrecorded[key]
-            if not stored_for.completed or self._cluster.bucket.failure_count > failure_count:
-                self._orphans[key] = UNCONFIRMED_OBJECT if stored_for.completed else UNREPORTED_OBJECT
-                self._cluster.faults.count_as_foreign(path)
-
-    def _check_new_file(self, path: str, before: Inode | None) -> None:
-        """A file that is complete and persisted from its start was loaded from the bucket, without its attributes."""
+        That is right for a write that was not acknowledged, if its publication gives the file its attributes.
+        """
         self._cluster.count(HAS_METADATA)
         inode, key = self.inodes[path], key_of(path)
         if not inode.completed or inode.persistence_state != PERSISTED:
-            return
-        if key in self._orphans:
-            self._cluster.known_faults.add(self._orphans[key])
             return
         is_reverted = before is not None and before.persistence_state == LOST
         stored = Content(self._cluster.bucket.content(key), True)
@@ -160,7 +108,10 @@ class DataChecker:
             for changes in self._history.changes.values()
             for each in changes
         )
-        check(is_reverted or is_foreign, f"the cluster has stored {path} without its metadata, and loads it now")
+        if not (is_reverted or is_foreign):
+            check(settles, f"the cluster has stored {path} without its metadata, and loads it now")
+            self._cluster.count(ADOPTED)
+            self.read("the leader", path, self._cluster.now_s, [(0, None, stored.data or b"")])
 
     # --- answers -----------------------------------------------------------------------------------------------------
 
@@ -333,13 +284,6 @@ class DataChecker:
 
 def is_only_cached(inode: Inode) -> bool:
     return inode.completed and inode.persistence_state != PERSISTED
-
-
-def _is_storing(inode: Inode) -> bool:
-    """Return whether a file is being published or written through, and has no record of its object."""
-    if inode.persistence_state != PERSISTED:
-        return inode.completed and bool(inode.temp_ufs_path)
-    return not inode.completed and published(inode) is None
 
 
 def _has_all(data: bytes, pieces: Sequence[Piece]) -> bool:

@@ -68,7 +68,7 @@ PROPERTIES = {
     "alluxio.user.block.read.retry.max.duration": "5s",
 }
 # By module. Each keeps its relation to the others, such as a renewal to the deadline that it extends.
-TIMERS: dict[str, dict[str, float]] = {
+TIMERS: dict[str, dict[str, object]] = {
     "journal.options": {"TICK_MS": 100},
     "journal.driver": {"TICK_S": 0.1},
     "client.masters.renewals": {"INTERVAL_S": 3.0, "AGAIN_S": 1.0, "SILENT_MS": 20_000},
@@ -76,6 +76,7 @@ TIMERS: dict[str, dict[str, float]] = {
     "master.namespace.reserved_files": {"USABLE_S": 10.0, "PROTECTED_S": 20.0},
     "master.persist.given_up_files": {"LOOK_INTERVAL_S": 3.0},
     "master.persist.persist_leftovers": {"INTERVAL_S": 15.0, "SOON_S": 5.0, "UNWANTED_MS": 4_000},
+    "master.persist.reconciler": {"PAUSES_S": (3.0, 4.0, 8.0)},
     "master.persist.persist_queue": {"ORDER_TIMEOUT_MS": 35_000},
 }
 
@@ -100,7 +101,6 @@ class Cluster(World):
         self.clients: list[Client] = []
         self.idle_tasks: Counter[str] = Counter()
         self.last_path = ""
-        self.known_faults: set[str] = set()  # the known ones that this run has met; they do not fail it
         self.peers = tuple(peer_of(number) for number in range(1, rng.choice([1, 1, 1, 3]) + 1))
         self.block_bytes = rng.choice([128 << 10, 300_000, 1 << 20])
         self.weights = {name: weight * rng.choice([0.3, 1, 1, 2.5]) for name, weight in self.operations.items()}
@@ -186,7 +186,7 @@ class Cluster(World):
 
     def object_changed(self, key: str) -> None:
         self.faults.object_changed(key)
-        self.data_checker.object_changed(key)
+        self.data_changed()
         if (data := self.bucket.content(key)) is not None:
             self.guarded(self.damage.stored, key, data)
 
@@ -363,8 +363,6 @@ def main(kind: type[Cluster] = Cluster) -> None:
         print(cluster.report(count))
         sys.exit(1)
     print(f"seed {cluster.seed}: fine, {cluster.now_s:.1f} s, {cluster.loop.step_count} steps, {cluster.event_hash}")
-    for fault in cluster.known_faults:
-        print(f"known fault: {fault}")
     for what, number in sorted(cluster.checker.seen.items()):
         print(f"  {number:6} {what}")
 

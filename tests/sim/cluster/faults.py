@@ -37,6 +37,7 @@ KINDS = (
     "slow_bucket",
     "remove_bucket",
     "silence_bucket",
+    "hold_up_uploads",
     "change_bucket",
     "flip_bit",
 )
@@ -75,6 +76,7 @@ class Faults:
     def heal(self) -> None:
         """End the faults that would last; the others end by their timers."""
         self._ambushes.clear()
+        self._cluster.bucket.late_count = 0
         self._cluster.network.weather.clear()
 
     async def until_over(self) -> None:
@@ -220,6 +222,10 @@ class Faults:
         bucket = self._cluster.bucket
         if not bucket.is_silent:
             self._for_a_while("the bucket is silent", bucket, "is_silent", True, False, stretch=2.5)
+
+    def hold_up_uploads(self) -> None:
+        self._cluster.trace("fault", "the next uploads fail, and take effect later")
+        self._cluster.bucket.late_count = self._rng.randint(1, 3)
 
     def change_bucket(self) -> None:
         """Another program stores, replaces or deletes an object; a new version often has the length of the old one."""

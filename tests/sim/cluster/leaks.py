@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 from pyalluxio import path as paths
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
+from pyalluxio.master.ops.publication_state import Kind
 from pyalluxio.master.state import features
-from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLISHING
-from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflow_path
+from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLICATIONS, PUBLISHING
+from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflowed_block_of
 from pyalluxio.worker.store import PartialBlock
 from tests.sim.cluster.process import Process
 from tests.sim.cluster.workload import key_of
@@ -22,9 +23,6 @@ if TYPE_CHECKING:
 
 # Between two servers: for calls, for reports, and for blocks.
 CONNECTIONS_MAX = 4
-# A leak that the product has, and that `test_cluster.py` shows by a script. Runs report it, and do not fail. Clusters
-# that share a bucket give their overflowed blocks the same names, so a leader only claims those that have a file.
-ORPHANED_BLOCK = "an overflowed block stays in the bucket if its file is deleted before the leader knows of it"
 
 
 def unavailable(cluster: Cluster) -> Iterator[str]:
@@ -44,6 +42,11 @@ def unfinished_work(cluster: Cluster) -> Iterator[str]:
     checker, master = cluster.data_checker, cluster.serving_master()
     if master is None:
         return
+    if cluster.bucket.late_until_s > cluster.now_s:
+        yield "a request is on its way to the bucket"
+    for each in master.file_system.published.open.values():
+        if each.awaited_id is None and each.entry.kind != Kind.OVERFLOWED:
+            yield f"the outcome of a write to {each.entry.path} is not settled"
     with master.committed_state() as state:
         yield from (f"the intent {key} is not carried out" for key, _ in state.scan(INTENTS))
         # A file whose blocks are lost keeps this mark until it is deleted.
@@ -88,6 +91,13 @@ def _of_master(cluster: Cluster) -> Iterator[str]:
     used = {block_id for inode in cluster.data_checker.inodes.values() for block_id in inode.block_ids}
     with master.committed_state() as state:
         yield from (f"block {id_} is recorded without a file" for id_, _ in state.scan(BLOCKS) if id_ not in used)
+        entries = [
+            *(entry for _, entry in state.scan(PUBLICATIONS)),
+            *(each.entry for each in files.published.open.values()),
+        ]
+    yield from (
+        f"a publication of {each.path} is open" for each in entries if overflowed_block_of(each.path) not in used
+    )
 
 
 def _of_bucket(cluster: Cluster) -> Iterator[str]:
@@ -96,7 +106,7 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
         f"{process.name} has not ended {what}" for process, what in bucket.transfers.values() if process.is_alive
     )
     lost_blocks = {
-        str(block_id)
+        block_id
         for inode in cluster.data_checker.inodes.values()
         if inode.persistence_state == LOST
         for block_id in inode.block_ids
@@ -107,21 +117,9 @@ def _of_bucket(cluster: Cluster) -> Iterator[str]:
             key not in kept
             and not cluster.is_file(key)
             and not key.endswith("/")
-            and key.rpartition("/")[2] not in lost_blocks
+            and overflowed_block_of(key) not in lost_blocks
         ):
-            if _is_orphaned_block(cluster, key):
-                cluster.known_faults.add(ORPHANED_BLOCK)
-            else:
-                yield f"the temporary object {key} is left"
-
-
-def _is_orphaned_block(cluster: Cluster, key: str) -> bool:
-    """Return whether an object is an overflowed block that has no file, and that the leader does not know."""
-    master, name = cluster.serving_master(), key.rpartition("/")[2]
-    if master is None or not name.isdigit() or key != overflow_path(key.partition("/")[0], int(name)):
-        return False
-    has_file = any(int(name) in inode.block_ids for inode in cluster.data_checker.inodes.values())
-    return not has_file and int(name) not in master.overflowed
+            yield f"the temporary object {key} is left"
 
 
 def _of_worker(cluster: Cluster, worker: Worker) -> Iterator[str]:

@@ -29,7 +29,7 @@ from pyalluxio.master.namespace.freshness import max_ages
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops import conflicts, delete, lost_files, older_version, rename
-from pyalluxio.master.persist.direct_publications import DirectPublications
+from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
@@ -272,14 +272,15 @@ def version_checked_by_the_master_alone() -> list[Change]:
 @mutant("of the other program is lost", run=SharedCluster)
 def persisted_without_a_condition() -> list[Change]:
     """Persisting replaces whatever is at the file's key."""
-    real = DirectPublications.answer
+    real = Publications.answer
 
-    async def answer(self: DirectPublications, *arguments: Any) -> Any:
-        reply = await real(self, *arguments)
-        reply.ClearField("onlyNew")
+    async def answer(self: Publications, mount_id: int, step: Any) -> Any:
+        reply = await real(self, mount_id, step)
+        if step.isPersisted:
+            reply.ClearField("onlyNew")
         return reply
 
-    return [(DirectPublications, "answer", answer)]
+    return [(Publications, "answer", answer)]
 
 
 @mutant("of the cluster is lost", run=SharedCluster)

@@ -21,8 +21,8 @@ import pytest
 
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, leaks, shared, truth
-from tests.sim.cluster.checker import CHECKS, UNCONFIRMED_OBJECT
+from tests.sim.cluster import damage, disks, shared, truth
+from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.history import Content
 from tests.sim.cluster.shared import SharedCluster
@@ -50,6 +50,7 @@ FAULTS = (
     "request to a slow bucket",
     "request to a bucket that is away",
     "request to a bucket that is silent",
+    "request applied after its failure",
     "bit flipped",
     "object added by another program",
     "object replaced by another program",
@@ -103,7 +104,6 @@ def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> No
         else:
             assert cluster.checker.seen[SETTLED] == 1
         seen.update(cluster.checker.seen)
-        seen.update(f"known fault: {fault}" for fault in cluster.known_faults)
     for what, count in sorted(seen.items()):
         print(f"{count:8} {what}")
     if reports:
@@ -125,28 +125,6 @@ def test_the_same_seed_gives_the_same_trace() -> None:
         text=True,
     )
     assert f"{cluster.loop.step_count} steps, {cluster.event_hash}" in replay.stdout
-
-
-class _DeletionBeforeFailover(Cluster):
-    """A stream overflows into the bucket, its file is deleted, and the leader is killed."""
-
-    async def _make_trouble(self) -> None:
-        await self._as_admin(self._write_and_delete)
-        self.faults.kill(self.leader().process)
-
-    async def _write_and_delete(self, admin: Client) -> None:
-        length_bytes = sum(worker.quota_bytes for worker in self.workers.values()) + 2 * self.block_bytes
-        async with await admin.fs.create_file("/a/large", write_type="ASYNC_THROUGH") as file:
-            for _ in range(0, length_bytes, 100_000):
-                await file.write(bytes(100_000))
-        await admin.fs.delete("/a/large")
-
-
-def test_the_known_leak_of_overflowed_blocks_is_still_there() -> None:
-    """Once the product deletes these blocks, the runs must stop excusing them: remove `leaks.ORPHANED_BLOCK`."""
-    cluster = _DeletionBeforeFailover(1)
-    cluster.run()
-    assert cluster.known_faults == {leaks.ORPHANED_BLOCK}
 
 
 class _DamageBesideOverflow(Cluster):
@@ -220,20 +198,3 @@ def test_an_overwrite_that_the_bucket_interrupts_is_completed() -> None:
     cluster.run()
     assert cluster.checker.seen["fault: reply of the bucket lost"]
     assert cluster.bucket.content(key_of("/b/0")) is None
-
-
-@pytest.mark.parametrize("is_predictable", [True, False])
-def test_a_file_that_is_deleted_while_its_put_is_unconfirmed(is_predictable: bool) -> None:
-    """It must not return with the bucket. Without a predicted hash it does: that limit is `UNCONFIRMED_OBJECT`."""
-
-    async def write_and_delete(admin: Client) -> None:
-        await admin.write_whole("/b/1", "ASYNC_THROUGH")
-        while not cluster.bucket.is_away:  # noqa: ASYNC110 - time is virtual
-            await asyncio.sleep(0.1)
-        await admin.delete("/b/1")
-
-    cluster = _LostReply("/b/1", write_and_delete)
-    cluster.bucket.has_predictable_hashes = is_predictable
-    cluster.run()
-    assert cluster.known_faults == (set() if is_predictable else {UNCONFIRMED_OBJECT})
-    assert (cluster.bucket.content(key_of("/b/1")) is None) == is_predictable

@@ -366,11 +366,11 @@ class Harness:
             infos,
             self.master.loads,
             self.master.jobs,
-            self.master.is_readable,
-            self.master.target_writes,
+            self.master.are_readable,
+            self.master.publications,
         )
         self.workers = FileSystemMasterWorkerService(
-            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.target_writes
+            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.publications
         )
         self.blocks = BlockMasterWorkerService(self.master.block_master, FakeMetrics())
 

@@ -44,6 +44,7 @@ from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.client.channel import ChannelOptions, Stream
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen import file_system_master_pb2
+from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import scrub
 from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
@@ -290,7 +291,7 @@ async def test_bytes_that_change_on_their_way_are_refused(
     with monkeypatch.context() as patched:
         patched.setattr(worker.channel, "unary", damaging)
         with pytest.raises(Unavailable, match="damaged on their way"):
-            await put_block(worker.channel, A, b"small", tier=0, medium="", limits=LIMITS, count=None)
+            await put_block(worker.channel, PutBlockRequest(id=A), b"small", LIMITS)
         with pytest.raises(Unavailable, match="damaged on their way"):
             await put_file(worker.channel, stored, b"small", LIMITS)
 

@@ -384,11 +384,12 @@ class MasterClient:
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
         return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
 
-    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, bool, int | None, bool, bool]:
+    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, bool, int | None, bool, bool, bool]:
         """Create an incomplete file; return its status, and the other facts of `NewFile`."""
         reply = await self.call(method(FILES, "CreateFile"), pb.CreateFilePRequest(path=path, options=options))
         block_id = reply.onlyBlockId if reply.HasField("onlyBlockId") else None
-        return info.file_info(reply.fileInfo), reply.knowsFileIds, block_id, reply.isDeferred, reply.knowsIfFileId
+        created = info.file_info(reply.fileInfo)
+        return created, reply.knowsFileIds, block_id, reply.isDeferred, reply.publishesOnce, reply.knowsIfFileId
 
     async def new_block_id(self, path: str, block_count: int, options: Any) -> int:
         """Append a block to an incomplete file that has `block_count` of them, and return its id.
@@ -411,10 +412,10 @@ class MasterClient:
         reply = await self.call(method(FILES, "GetNewBlockIdForFile"), request, before_resend=already_added)
         return int(reply.id)
 
-    async def complete_file(self, path: str, options: Any) -> bool:
-        """Complete a file; return whether the master heeded `xattr`."""
+    async def complete_file(self, path: str, options: Any) -> tuple[bool, bool]:
+        """Complete a file; return whether the master heeded `xattr`, and whether it has done `nextRename`."""
         reply = await self.call(method(FILES, "CompleteFile"), pb.CompleteFilePRequest(path=path, options=options))
-        return bool(reply.tookXattr)
+        return reply.tookXattr, reply.isRenamed
 
     async def create_directory(self, path: str, options: Any) -> None:
         await self.call(method(FILES, "CreateDirectory"), pb.CreateDirectoryPRequest(path=path, options=options))

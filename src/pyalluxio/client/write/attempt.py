@@ -6,7 +6,7 @@ from a dead one (`client/masters/renewals.py`). An abandoned file is deleted. Of
 delete the old file first, and keep the incomplete one.
 
 In a bucket, a worker stores the object of such a file at its final key, and CompleteFile includes the rename; see
-`master/persist/target_writes.py`. Older servers store it under the temporary name, and the rename copies it.
+`master/ops/target_write.py`. Older servers store it under the temporary name, and the rename copies it.
 """
 
 from __future__ import annotations
@@ -176,13 +176,13 @@ class Attempt:
             await self._set_xattr(xattr)
         self._may_exist = True
         try:
-            took_xattr = await master.complete_file(created.path, completing)
+            took_xattr, is_renamed = await master.complete_file(created.path, completing)
         except (NotFound, AlreadyExists):
             self.is_refused = file.is_deferred
             raise
         if xattr and file.knows_ids and not took_xattr:  # an official master leads by now
             await self._set_xattr(xattr)
-        if renaming is not None and not await master.rename(created.path, file.path, renaming):
+        if renaming is not None and not is_renamed and not await master.rename(created.path, file.path, renaming):
             # An official master leads by now, which has left the file the time to live of a temporary one.
             common = file.options.commonOptions
             await master.set_attribute(file.path, request_options.set_ttl(defaults, common.ttl, common.ttlAction))

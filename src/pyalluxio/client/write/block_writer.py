@@ -213,51 +213,28 @@ async def greet(channel: Channel, limits: WriteLimits) -> None:
             raise _not_cancelled(error) from error
 
 
-async def put_block(
-    channel: Channel,
-    block_id: int,
-    data: bytes,
-    *,
-    tier: int,
-    medium: str,
-    limits: WriteLimits,
-    count: Callable[[int], None] | None,
-    is_written_through: bool = False,
-    grant: bytes = b"",
-) -> None:
-    """Write and commit a whole block by one call.
-
-    count     gets the number of bytes if the worker is on this host, as for a short circuit
-    is_written_through  the file does not need the cache, so a full worker refuses the block instead of waiting
-    grant     from the status of the new file; it saves a secure worker a call to the master
+async def put_block(channel: Channel, block: Any, data: bytes, limits: WriteLimits) -> None:
+    """Write and commit a whole block by one call; `block` is a PutBlockRequest without data.
 
     Raises:   Unimplemented: the worker is an official or an older one.
     """
-    request = small_block_pb2.PutBlockRequest(id=block_id, tier=tier, mediumType=medium, data=data, isLocal=bool(count))
-    request.crc32c = crc32c(data)
-    if is_written_through:
-        request.isWrittenThrough = True
-    if grant:
-        request.grant = grant
+    block.data, block.crc32c = data, crc32c(data)
     try:
-        await channel.unary(method(SMALL_BLOCKS, "PutBlock"), request, limits.data_timeout_s)
+        await channel.unary(method(SMALL_BLOCKS, "PutBlock"), block, limits.data_timeout_s)
     except AlluxioError as error:
         raise _not_cancelled(error) from error
-    if count is not None:
-        count(len(data))
 
 
-async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLimits) -> str | None:
-    """Write a whole file of the under storage by one call; return its content hash, if the storage has one.
+async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLimits, block: Any = None) -> Any:
+    """Write a whole file of the under storage by one call, and cache it as `block`; return the WriteResponse.
 
     Raises:   Unimplemented: the worker is an official or an older one.
     """
-    request = small_block_pb2.PutFileRequest(command=command, data=data, crc32c=crc32c(data))
+    request = small_block_pb2.PutFileRequest(command=command, data=data, crc32c=crc32c(data), block=block)
     try:
-        reply = await channel.unary(method(SMALL_BLOCKS, "PutFile"), request, limits.close_timeout_s)
+        return await channel.unary(method(SMALL_BLOCKS, "PutFile"), request, limits.close_timeout_s)
     except AlluxioError as error:
         raise _not_cancelled(error) from error
-    return str(reply.contentHash) or None
 
 
 def _not_cancelled(error: AlluxioError) -> AlluxioError:

@@ -28,6 +28,7 @@ class NewFile(NamedTuple):
     knows_ids  the master looks at the file's id, so that calls for it never reach another file at the path
     only_block_id  the master has added this block, with the length in the options; or all blocks from this one on
     is_deferred  the master has only reserved its id, and creates it when it is completed
+    publishes_once  the master lets only one worker store it
     """
 
     created: FileInfo
@@ -36,6 +37,7 @@ class NewFile(NamedTuple):
     knows_ids: bool
     only_block_id: int | None = None
     is_deferred: bool = False
+    publishes_once: bool = False
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -47,7 +49,7 @@ class NewFile(NamedTuple):
         """
         creation = asyncio.ensure_future(context.master.create_file(path, options))
         try:
-            created, knows_ids, block_id, is_deferred, knows_condition = await asyncio.shield(creation)
+            created, knows_ids, block_id, is_deferred, publishes_once, knows_condition = await asyncio.shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise
@@ -58,7 +60,7 @@ class NewFile(NamedTuple):
                 f'"{path}" was not replaced: these masters cannot check which file it is. That needs pyalluxio masters '
                 "with feature level 3; `alluxio quorum info` shows theirs."
             ) from None
-        file = cls(created, path, options, knows_ids, block_id, is_deferred)
+        file = cls(created, path, options, knows_ids, block_id, is_deferred, publishes_once)
         if options.HasField("ifFileId") and not knows_condition:  # such a master accepts the call if the path is free
             await context.to_its_end(file.remove(context))
             raise FileReplaced.at(path, options.ifFileId)

@@ -1,6 +1,6 @@
 """Chooses how a file is written, and defines what every plan can do.
 
-    SMALL      the whole content is in memory: one call gives it to a worker, another one stores it   `small.py`
+    SMALL      the whole content is in memory: one call gives it to a worker, which may also store it `small.py`
     STREAMED   the protocol of Alluxio 2.9: a stream for each block, and one to the under storage     `streamed.py`
     LINKED     the workers have the content already, as blocks of other files                         `block_links.py`
 

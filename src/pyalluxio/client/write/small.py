@@ -1,7 +1,8 @@
 """The small plan: the whole content is in memory, and takes one call to a worker instead of a stream.
 
-A file that is written through is stored by a second call, PutFile, at the same time. That one cannot be repeated on
-another worker, so it goes to the first worker that answers a greeting.
+For a file that is written through that call is PutFile, which stores and caches it. If its worker fails or is silent,
+the next one is asked: the leader lets only one of them store the file. Older masters do not, so there the file goes to
+the first worker that answers a ping, and to no other.
 
 Nothing is lost until the file is published, so the plan can give way to the streamed one: see `NeedsStream`.
 """
@@ -10,13 +11,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.block_writer import greet, put_block, put_file
 from pyalluxio.client.write.placement import lacks_descriptors
-from pyalluxio.client.write.streamed import StorageStream
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
+from pyalluxio.wire.gen.small_block_pb2 import PutBlockRequest
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerAddress
@@ -39,59 +41,54 @@ class SmallWrite:
         self.may_be_stored = False
         self._attempt = attempt
         self._content = content
-        self._stream: StorageStream | None = None
-        self._storing: asyncio.Future[str | None] | None = None
+        self._calls: list[tuple[WorkerAddress, asyncio.Future[Any]]] = []  # of PutFile
 
     async def finish(self) -> str | None:
         """Send the content. Raises NeedsStream."""
-        if not self._attempt.options.is_through:
-            await self._cache()
+        attempt = self._attempt
+        block_id = await attempt.block_id(0, length_bytes=len(self._content), may_begin_again=True)
+        if not attempt.options.is_through:
+            await self._cache(block_id)
             return None
         try:
-            await self._cache_if_possible()
-            return await (self._store_by_stream() if self._storing is None else self._storing)
+            reply = await self._store(block_id)
         finally:
-            if self._storing is not None:
-                self._storing.cancel()
-
-    async def _cache_if_possible(self) -> None:
-        try:
-            await self._cache()
-        except NeedsStream:
-            if self._storing is None:
-                raise
-        except AlluxioError as error:
-            path = self._attempt.file.path
-            log.warning("%s is written to the under storage only, caching it failed: %s", path, error)
-
-    async def _cache(self) -> None:
-        """Give the block to a worker. If the file is written through, begin to store it."""
-        attempt, context, settings = self._attempt, self._attempt.context, self._attempt.settings
-        block_id = await attempt.block_id(0, length_bytes=len(self._content), may_begin_again=True)
-
-        async def put(address: WorkerAddress) -> None:
-            if attempt.options.is_through and self._storing is None:
-                await greet(context.channel(address), attempt.limits)
-                self._storing = quiet_task(self._store(address))
-                await asyncio.sleep(0)  # the storage takes longer, so its call is sent first
+            self.cancel()
+        if not reply.isCached:  # that worker is full, or older
             try:
-                await put_block(
-                    context.channel(address),
-                    block_id,
-                    self._content,
-                    tier=settings.defaults.write_tier,
-                    medium=settings.target_media,
-                    limits=attempt.limits,
-                    count=context.moved.written if context.may_short_circuit(address, settings) else None,
-                    is_written_through=attempt.options.is_through,
-                    grant=attempt.file.created.grant,
-                )
-            except Unimplemented:
-                context.only_streams.add(address)
-                raise NeedsStream from None
+                await self._cache(block_id)
+            except (AlluxioError, NeedsStream) as error:
+                log.warning("%s is written to the under storage only, caching it failed: %s", attempt.file.path, error)
+        return str(reply.contentHash) or None
 
+    async def _put(self, address: WorkerAddress, block_id: int, command: Any = None) -> Any:
+        """Send the block to a worker; with a command, it stores the file, too."""
+        attempt, context, settings = self._attempt, self._attempt.context, self._attempt.settings
+        block = PutBlockRequest(
+            id=block_id,
+            tier=settings.defaults.write_tier,
+            mediumType=settings.target_media,
+            isLocal=context.may_short_circuit(address, settings),
+            isWrittenThrough=attempt.options.is_through or None,
+            grant=attempt.file.created.grant or None,
+        )
+        reply = None
+        try:
+            if command is None:
+                await put_block(context.channel(address), block, self._content, attempt.limits)
+            else:
+                reply = await put_file(context.channel(address), command, self._content, attempt.limits, block)
+        except Unimplemented:
+            context.only_streams.add(address)
+            raise NeedsStream(f"The worker at {address} takes only streams.") from None
+        if block.isLocal and (reply is None or reply.isCached):
+            context.moved.written(len(self._content))
+        return reply
+
+    async def _cache(self, block_id: int) -> None:
+        attempt = self._attempt
         await attempt.workers.open(
-            put,
+            lambda address: self._put(address, block_id),
             attempt.block_size_bytes,
             block_id=block_id,
             is_needed=not attempt.options.is_through,
@@ -103,33 +100,34 @@ class SmallWrite:
         self._attempt.check_may_overflow()
         raise NeedsStream
 
-    async def _store(self, address: WorkerAddress) -> str | None:
-        """Store the file through the worker that has just answered.
+    async def _store(self, block_id: int) -> Any:
+        """Return the reply of the worker that has stored the file."""
+        attempt, workers, may_ask_several = self._attempt, self._attempt.workers, self._attempt.file.publishes_once
 
-        If that one fails silently, no other is tried: it may have published the file, or may still do so.
-        """
-        attempt = self._attempt
-        self.may_be_stored = True
+        async def ask(address: WorkerAddress) -> None:
+            if not may_ask_several:
+                await greet(attempt.context.channel(address), attempt.limits)
+            self.may_be_stored = True
+            self._calls.append((address, call := quiet_task(self._put(address, block_id, attempt.ufs_command()))))
+            if may_ask_several:
+                await asyncio.shield(call)
+
         try:
-            with attempt.workers.step(address, attempt.limits.close_timeout_s, publishes=True):
-                channel = attempt.context.channel(address)
-                return await put_file(channel, attempt.ufs_command(), self._content, attempt.limits)
-        except Unimplemented:
-            attempt.context.only_streams.add(address)
-            raise NeedsStream from None
+            await workers.open(ask, 0, block_id=block_id, survives_restart=not workers.can_start_over)
         except AlluxioError as error:
-            if not lacks_descriptors(error):
+            if PUBLISHED_ELSEWHERE not in str(error) or len(self._calls) < 2:
                 raise
-        return await self._store_by_stream()
-
-    async def _store_by_stream(self) -> str | None:
-        """Store the file through any worker. Unlike PutFile, a stream can be tried on one after the other."""
-        self._stream = stream = await StorageStream.open(self._attempt)
-        await stream.write(memoryview(self._content))
-        await stream.prepare()
-        self.may_be_stored = True
-        return await stream.publish()
+            self._calls.pop()  # an earlier call decides: one that has not failed, if there is any
+            self._calls.sort(key=lambda each: not each[1].done() or each[1].exception() is None)
+        address, call = self._calls[-1]
+        try:
+            with workers.step(address, attempt.limits.close_timeout_s, publishes=True):
+                return await call
+        except AlluxioError as error:
+            if lacks_descriptors(error) and not may_ask_several:
+                raise NeedsStream from error  # which waits for them
+            raise
 
     def cancel(self) -> None:
-        if self._stream is not None:
-            self._stream.cancel()
+        for _, call in self._calls:
+            call.cancel()

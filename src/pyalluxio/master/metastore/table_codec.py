@@ -23,7 +23,15 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from pyalluxio.journal.entries import JobEntry, JobProgressEntry, JobState, LoadJobEntry, TokenEntry, UfsMode
+from pyalluxio.journal.entries import (
+    JobEntry,
+    JobProgressEntry,
+    JobState,
+    LoadJobEntry,
+    PublicationEntry,
+    TokenEntry,
+    UfsMode,
+)
 from pyalluxio.master.metastore import inode_codec
 from pyalluxio.master.state import tx as tables
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
@@ -299,5 +307,11 @@ CODECS: dict[str, Codec] = {
         lambda key, data: key.decode(),
     ),
     tables.REVOKED_CERTIFICATES.name: _by_text(_same, _same),
+    tables.PUBLICATIONS.name: Codec(
+        _signed_pair_key,
+        lambda key, value: msgspec.json.encode(value),
+        msgspec.json.Decoder(PublicationEntry).decode,
+        _signed_pair_of,
+    ),
     tables.META.name: Codec(_text_key, lambda key, value: value, lambda data: data, lambda key, data: key.decode()),
 }

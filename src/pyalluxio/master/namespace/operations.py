@@ -18,6 +18,8 @@ from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
+from msgspec.structs import replace
+
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import NotLeader
 from pyalluxio.ids import ROOT_MOUNT_ID
@@ -61,7 +63,7 @@ from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import INODES, Store
-from pyalluxio.path import has_prefix
+from pyalluxio.path import has_prefix, is_temporary
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
 from pyalluxio.wire.auth.tls import SECURE
@@ -319,6 +321,8 @@ class FileSystemMaster:
                 change = Change(lock, fence, self._whole(planned.user, request, lock.paths, begun))
                 try:
                     steps = await self.read_in_parts(planned.user, planned.plan)
+                    if begun is None and any(map(intents.changes_storage, steps)) and await self._settle(lock):
+                        steps = await self.read_in_parts(planned.user, planned.plan)
                     if not all(any(has_prefix(step.path, held) for held in lock.paths) for step in steps):
                         if begun is not None:
                             raise StalePlan.at(planned.paths[0])
@@ -330,6 +334,10 @@ class FileSystemMaster:
                     if attempt == PLANS_MAX:
                         raise
         raise StalePlan.at(planned.paths[0])
+
+    async def _settle(self, lock: PathLock) -> bool:
+        """Settle the open publications at locked paths, before the storage is changed; return whether there are any."""
+        return bool(self.published.open) and await self.published.reconciler.settle_all(lock)
 
     async def _carry_out_and_submit(self, planned: Planned, steps: Sequence[UfsStep], change: Change) -> Any:
         try:
@@ -528,8 +536,23 @@ class FileSystemMaster:
             with self.view(user) as context:
                 if not is_wanted(context):
                     return
+            is_given_up = request.unfinished_id is not None
+            if (
+                is_given_up
+                and self.published.at(request.path, request.unfinished_id)
+                and not is_temporary(request.path)
+            ):
+                request = replace(request, alluxio_only=True)  # the reconciler decides about its object
             change = Change(lock, fence, self._whole(user, request, lock.paths, begun))
-            planned: DeletePlan | None = await self.read_in_parts(user, lambda context: delete.plan(context, request))
+            plan = partial(delete.plan, request=request)
+            planned: DeletePlan | None = await self.read_in_parts(user, plan)
+            if planned is not None and begun is None and not is_given_up and await self._settle(lock):
+                planned = await self.read_in_parts(user, plan)
+            if request.alluxio_only and not is_given_up and self.published.below(lock.paths):
+                with self.view(user) as context:
+                    is_new = not context.is_done(request.operation_id) and delete.check(context, request)
+                if is_new:
+                    await self.published.reconciler.drop_all(lock)
             if planned is None:
                 await self._delete_here(user, request, delete.NO_UFS, change)
                 return

@@ -40,7 +40,7 @@ class ReservedFile(Struct, frozen=True):
 def run(context: OpContext, file: ReservedFile, completion: CompleteFileRequest, move: RenameRequest | None) -> None:
     """Create and complete a file; also rename it, if that is possible without the under storage.
 
-    The writer asks for the rename afterwards in any case: that call repeats this one, does the rest, or gets the error.
+    Otherwise the writer asks for the rename afterwards. Older ones do so in any case, which repeats this call.
 
     Raises:  FileDoesNotExist: a block has vanished.  Those of `create_file.run`.
     """

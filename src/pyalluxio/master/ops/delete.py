@@ -254,7 +254,7 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     is_given_up = request.unfinished_id is not None
     if (request.alluxio_only and not is_given_up) or context.is_done(request.operation_id):
         return None
-    top, inode = _check(context, request)
+    top, inode = check(context, request)
     if request.alluxio_only and not inode.completed:
         return None  # a complete file may have been persisted meanwhile, which its writer cannot know
     planned = DeletePlan(request.path, _keeps_parent(request, inode, top.inodes[-2]))
@@ -338,7 +338,7 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     """
     if context.is_done(request.operation_id):
         return
-    _, top = _check(context, request)
+    _, top = check(context, request)
     deletion = _Deletion(request, top, outcome)
     walk = TreeWalk(top, request.path, children_first=True)
     while not walk.is_done:
@@ -373,8 +373,6 @@ class _Deletion(Struct):
         if is_left and paths.is_temporary(path):
             _delete_later(context, inode, self.request.operation_id)
         elif reason is None:
-            if is_left:
-                context.effects.append(DeleteGivenUp(inode.id, path))
             _unmount(context, path)
             remove_inode(context, inode, path, self.request.operation_id if inode.id == self.top.id else None)
         elif reason:
@@ -452,7 +450,8 @@ def _delete_later(context: OpContext, inode: Inode, operation_id: OperationId | 
     context.effects.append(DeleteGivenUp(inode.id))
 
 
-def _check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
+def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
+    """Return the path and its inode if the caller may delete it. Raises like `run`."""
     path = request.path
     found = lookup(context.tx, path)
     checks.check_removal(context, found)

@@ -10,13 +10,13 @@ in the same directory, which listings hide, and expires there after `KEPT_DAYS`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FailedPrecondition, InvalidPath, SafeMode
 from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, RenameEntry, TtlAction, UpdateInodeEntry, UpdateInodeFileEntry
-from pyalluxio.master.ops import checks, load_metadata, older_version
+from pyalluxio.master.ops import checks, load_metadata, older_version, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
@@ -51,8 +51,9 @@ def _has_only_older_version(context: ReadContext, inode: Inode) -> bool:
 
 
 def _has_older_version(inode: Inode) -> bool:
-    # A file that is being published is complete in the storage. A LOST one is never published.
-    return bool(older_version.fingerprint_of(inode)) and (inode.persistence_state == LOST or not inode.temp_ufs_path)
+    # A file that only waits for its rename is complete in the storage, unlike one that was announced to a bucket.
+    is_written = bool(inode.temp_ufs_path) and write_through.published(inode) is None
+    return bool(older_version.fingerprint_of(inode)) and (inode.persistence_state == LOST or not is_written)
 
 
 def is_lost_version(inode: Inode) -> bool:
@@ -62,38 +63,36 @@ def is_lost_version(inode: Inode) -> bool:
     return paths.beside(f"/{paths.without_mark(inode.name)}", inode.id) == f"/{inode.name}"
 
 
-def would_delete_stored_version(
-    context: ReadContext, request: DeleteRequest, is_readable: Callable[[int], bool]
-) -> bool:
-    """Return whether a deletion names a file that hides its stored version; a directory is deleted with all of it.
+def deleted_overwrite(context: ReadContext, request: DeleteRequest) -> Inode | None:
+    """Return the file that a deletion names, if only its older version is stored; a directory is deleted in any case.
 
-    is_readable  whether a block can be read; a silent worker's has a location, and an overflowed one has none
-
-    Raises:  FailedPrecondition: the file cannot be read, but is not LOST yet, since its worker may return.
-             SafeMode: a worker may have the file and not have reported it yet.  The errors of `is_readable`.
-             AccessDenied: the caller may not delete such a file.
+    Raises:  AccessDenied: the caller may not delete such a file.
     """
     try:
         found = lookup(context.tx, request.path)
     except InvalidPath:
-        return False  # the deletion reports it, unless it is a repeated one
+        return None  # the deletion reports it, unless it is a repeated one
     inode = found.inode
     if inode is None or request.unchecked or not _has_older_version(inode) or context.is_done(request.operation_id):
-        return False
-    if all(map(is_readable, inode.block_ids)):
-        return False
+        return None
     checks.check_removal(context, found)
+    return inode
+
+
+def check_lost(context: ReadContext, path: str, inode: Inode) -> None:
+    """Refuse to delete such a file that cannot be read, unless it can be reverted instead.
+
+    Raises:  FailedPrecondition: it is not LOST yet, since its worker may return.
+             SafeMode: a worker may have the file and not have reported it yet.
+    """
     if context.may_lack_places:
-        raise SafeMode(
-            f'No worker is known yet to have "{request.path}", since this master has just begun to lead; try again.'
-        )
+        raise SafeMode(f'No worker is known yet to have "{path}", since this master has just begun to lead; try again.')
     if not hides_stored_version(context, inode):
         raise FailedPrecondition(
-            f'"{request.path}" was not deleted: no live worker has its newest version, so the older one in the under '
+            f'"{path}" was not deleted: no live worker has its newest version, so the older one in the under '
             "storage is the last that can be read. Start the worker; or use `fs rm --alluxioOnly` to get the older "
             "version back, or `fs rm -U` to delete both."
         )
-    return True
 
 
 def of_overwrites(context: ReadContext, block_ids: Iterable[int]) -> list[int]:

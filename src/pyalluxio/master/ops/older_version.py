@@ -36,6 +36,12 @@ def is_same(fingerprint: str, other: str) -> bool:
     return here is not None and there is not None and here.matches_content(there)
 
 
+def hash_in(fingerprint: str) -> str:
+    """Return the content hash in a fingerprint, "" if there is none."""
+    parsed = fingerprints.parse(fingerprint)
+    return "" if parsed is None else parsed.content_hash or ""
+
+
 def kept_for(replaced: Inode, new: Inode) -> str:
     """Return the fingerprint of the version that stays in the storage when a new file replaces one; "" if none does.
 

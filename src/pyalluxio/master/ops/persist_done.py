@@ -1,11 +1,11 @@
 """Ends the persistence of a file: it was published in the under storage, or is given up.
 
 A worker writes the file under a temporary name. `begin` records that it is about to be published, `plan` publishes it,
-`run` records that. In a bucket the worker stores it under its own key instead, between `announce` and `run`. After a
+`run` records that. In a bucket the worker stores it under its own key instead (`publication_state.py`). After a
 failure the file keeps waiting: the shell tries again until the time limit, then calls `expire`.
 
 A leader that dies before `run` leaves a file in the storage that the namespace does not know. The next leader finds it
-by the record of `begin` or `announce`, and completes the publication before a client may rename or delete the file.
+by the record of `begin`, and completes the publication before a client may rename or delete the file.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from pyalluxio.journal.entries import (
     NOT_PERSISTED,
     PERSISTED,
     TO_BE_PERSISTED,
+    PublicationEntry,
     UpdateInodeEntry,
     UpdateInodeFileEntry,
     XAttrStrategy,
@@ -31,13 +32,13 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.inode_tree import lookup, path_of
 from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.master.state.tx import CLUSTER_ID, INODES, TEXTS
 from pyalluxio.ufs import fingerprint as fingerprints
-from pyalluxio.ufs.interface import ABSENT, Condition
 from pyalluxio.ufs.reserved_paths import persist_path
 
 
@@ -52,19 +53,17 @@ def begin(context: OpContext, inode_ids: Iterable[int]) -> None:
             context.emit(UpdateInodeFileEntry(id=inode_id, temp_ufs_path=temp_ufs_path))
 
 
-def announce(context: OpContext, inode: Inode, ufs_path: str, length_bytes: int, content_hash: str) -> Condition:
-    """Record the object that a waiting file is about to get under its own key; return the condition for storing it.
+def announce(context: OpContext, inode: Inode, entry: PublicationEntry) -> str:
+    """Record the object that a waiting file is about to get under its own key; return the hash that it may replace.
 
     Raises:  AccessDenied: the under storage is under maintenance.
     """
-    checks.check_ufs_mode(context, path_of(context.tx, inode), "Persisting a file")
-    record = f"{length_bytes} {content_hash}".encode()
-    context.emit(UpdateInodeFileEntry(id=inode.id, temp_ufs_path=ufs_path))
-    context.emit(
-        UpdateInodeEntry(id=inode.id, xattr={PUBLISHED: record}, xattr_update_strategy=XAttrStrategy.UNION_REPLACE)
-    )
-    older = fingerprints.parse(older_version.fingerprint_of(inode))
-    return ABSENT if older is None else Condition(older.content_hash)
+    checks.check_ufs_mode(context, entry.path, "Persisting a file")
+    if not features.is_on(context.tx, features.Feature.PUBLICATIONS):
+        xattr = {PUBLISHED: f"{entry.length} {entry.content_hash}".encode()}
+        context.emit(UpdateInodeFileEntry(id=inode.id, temp_ufs_path=context.mounts.resolve(entry.path).ufs_path))
+        context.emit(UpdateInodeEntry(id=inode.id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+    return older_version.hash_in(older_version.fingerprint_of(inode))
 
 
 def forget_announced(context: OpContext, inode: Inode) -> None:
@@ -145,7 +144,7 @@ def run(context: OpContext, inode_id: int, results: UfsResults) -> bool:
     result = results.at(path)
     if result.error is not None:
         return False
-    _record(context, inode, path, result.fingerprint, results)
+    record(context, inode, path, result.fingerprint, results)
     return True
 
 
@@ -175,7 +174,7 @@ def run_stored(context: OpContext, inode_id: int, results: UfsResults) -> bool:
     here, there = fingerprints.parse(inode.ufs_fingerprint), fingerprints.parse(text)
     if here is None or there is None or not here.matches_content(there):
         return False
-    _record(context, inode, path, text)
+    record(context, inode, path, text)
     return True
 
 
@@ -190,7 +189,7 @@ def reported(context: OpContext, inode_id: int, fingerprint: str | None) -> bool
     if inode is None or inode.is_directory or not inode.completed:
         return False
     if inode.persistence_state != PERSISTED:
-        _record(context, inode, path_of(context.tx, inode), fingerprint)
+        record(context, inode, path_of(context.tx, inode), fingerprint)
     elif fingerprint:
         context.emit(UpdateInodeEntry(id=inode.id, ufs_fingerprint=fingerprint))
     return True
@@ -229,7 +228,7 @@ def waiting(context: ReadContext, inode_id: int) -> Inode | None:
     return inode
 
 
-def _record(
+def record(
     context: OpContext, inode: Inode, path: str, fingerprint: str | None, results: UfsResults = NO_RESULTS
 ) -> None:
     """Record a stored file.

@@ -2,7 +2,7 @@
 
 A bucket has no rename, but it replaces an object in one step. So only the inode has a temporary name. Before a worker
 stores the object, the inode records its target; a file with this record is completed and renamed in one operation,
-without a step in the bucket. `persist/target_writes.py` has the protocol.
+without a step in the bucket. `publication_state.py` has the protocol.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileAlreadyExists, InvalidArgument
-from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, XAttrStrategy
+from pyalluxio.errors import FailedPrecondition, FileAlreadyExists, InvalidArgument
+from pyalluxio.journal.entries import PERSISTED, PublicationEntry, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops import (
     checks,
     complete_file,
@@ -30,7 +30,6 @@ from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import TARGET
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.ufs import fingerprint as fingerprints
 
 NO_FILE = -1
 
@@ -45,24 +44,11 @@ class TargetWrite(Struct, frozen=True):
     if_file_id: int | None = None
 
 
-class Expected(Struct, frozen=True):
-    """What the bucket must have at the target.
+def begin(context: OpContext, write: TargetWrite, entry: PublicationEntry) -> PublicationEntry:
+    """Record the target of a file, and return its publication with the condition for the object.
 
-    content_hash  None: no object
-    is_fence      the writer has no condition. This one only keeps a late request from replacing a later version
+    Raises:  FileAlreadyExists: the namespace shows that the writer's condition fails.  InvalidArgument; AccessDenied.
     """
-
-    content_hash: str | None
-    is_fence: bool = False
-
-
-def begin(context: OpContext, write: TargetWrite) -> Expected:
-    """Record the target of a file, and return the condition for its object.
-
-    Raises:  FileDoesNotExist: the file is no longer at its path.  FileAlreadyExists: the namespace shows that the
-             writer's condition fails.  InvalidArgument; AccessDenied.
-    """
-    write_through.file_at(context, write.path, write.file_id)
     is_beside = paths.parent(write.path) == paths.parent(write.target) and paths.is_temporary(write.path)
     if not (is_beside and write.target.startswith(paths.without_mark(write.path))):
         raise InvalidArgument(f'"{write.path}" was not created to become "{write.target}".')
@@ -80,11 +66,11 @@ def begin(context: OpContext, write: TargetWrite) -> Expected:
     record = {TARGET: f"{replaced_id} {paths.name(write.target)}".encode()}
     context.emit(UpdateInodeEntry(id=write.file_id, xattr=record, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
     if write.only_new or replaced is None:
-        return Expected(None, is_fence=not write.only_new)
-    known = fingerprints.parse(older_version.stored_fingerprint(replaced) or replaced.ufs_fingerprint)
+        return replace(entry, replaced_id=replaced_id, replaced_hash="", may_overwrite=not write.only_new)
+    known = older_version.hash_in(older_version.stored_fingerprint(replaced) or replaced.ufs_fingerprint)
     # Behind a file that was never stored, an object is another program's, and stays; see `hidden_files`.
-    may_replace_any = write.if_file_id is None and (known is not None or older_version.is_stored(replaced))
-    return Expected(None if known is None else known.content_hash, is_fence=may_replace_any)
+    may_replace_any = write.if_file_id is None and (bool(known) or older_version.is_stored(replaced))
+    return replace(entry, replaced_id=replaced_id, replaced_hash=known, may_overwrite=may_replace_any)
 
 
 def target_of(context: ReadContext, file_id: int, path: str) -> str | None:
@@ -117,6 +103,12 @@ def finish(context: OpContext, completion: CompleteFileRequest, move: RenameRequ
     if record is None or (move.path, move.new_path) != (completion.path, target_of(context, inode.id, completion.path)):
         raise InvalidArgument(f'"{completion.path}" was not stored to become "{move.new_path}".')
     is_newer_here = replaced is not None and replaced.id != record[0] and replaced.persistence_state != PERSISTED
+    if is_newer_here and (move.completes_file or move.if_file_id is not None):
+        # The master may have decided that writer's condition before it knew of this object. Only one may succeed.
+        raise FailedPrecondition(
+            f'"{move.new_path}" was stored, but another writer has replaced it in the cache, perhaps unaware of it. '
+            "Read the file to learn whether it has your change."
+        )
     if is_newer_here or not stored.fingerprint:
         # The write took place, and a later one has followed it.
         context.remember(move.operation_id, inode.parent_id)

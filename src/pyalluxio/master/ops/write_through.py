@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist
-from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, UpdateInodeEntry, XAttrStrategy
+from pyalluxio.journal.entries import NOT_PERSISTED, UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import cluster_id
@@ -50,7 +50,7 @@ def _mount(context: ReadContext, mount_id: int) -> MountInfo:
 
 
 def supports_targets(context: ReadContext) -> bool:
-    """Return whether hidden files may be stored at their targets. Their writers still ask for the rename afterwards."""
+    """Return whether hidden files may be stored at their targets. Older writers still ask for the rename afterwards."""
     return context.settings.retry_cache_enabled and features.is_on(context.tx, features.Feature.CONDITIONAL_REPLACE)
 
 
@@ -76,12 +76,6 @@ def leave_stored(context: OpContext, path: str, file_id: int) -> None:
     Raises:  FileDoesNotExist: like `file_at`.
     """
     context.emit(UpdateInodeEntry(id=file_at(context, path, file_id).id, persistence_state=NOT_PERSISTED))
-
-
-def is_stored(context: ReadContext, path: str) -> bool:
-    """Return whether the namespace expects content in the under storage at a path."""
-    inode = lookup(context.tx, path).inode
-    return inode is not None and inode.persistence_state == PERSISTED
 
 
 def record_published(context: OpContext, file_id: int, length_bytes: int, content_hash: str) -> None:

@@ -16,14 +16,17 @@ from pyalluxio.client.policy import Source, SourceKind
 from pyalluxio.client.read.block_reader import ReadRange
 from pyalluxio.client.read.block_sources import BlockSource, WorkerSource
 from pyalluxio.client.read.failover import BlockRead, Sources
-from pyalluxio.errors import BlockDoesNotExist, UfsError
+from pyalluxio.client.read.overflowed import open_verified
+from pyalluxio.errors import AlluxioError, BlockDoesNotExist, UfsError
 from pyalluxio.master.namespace.storage.under_storages import UnderStorages
 from pyalluxio.master.persist.persistence import OwnTask
 from pyalluxio.ufs.checked_reader import open_checked
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import CreateOptions, Ufs, UfsReader, UfsWriter
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 CHUNK_TIMEOUT_S = 60.0
+PROBE_TIMEOUT_S = 1.0
 COPY_BYTES = 4 << 20
 
 
@@ -66,6 +69,18 @@ class BlockCopier:
             raise
         await writer.close()
 
+    async def can_read(self, block_id: int) -> bool:
+        """Return whether a worker sends the first byte of a block at once."""
+        workers = _Workers(self._options)
+        try:
+            async with asyncio.timeout(PROBE_TIMEOUT_S):
+                await self._copy(BlockInfo(block_id, 1, 0), workers, None, Digest())
+        except (AlluxioError, TimeoutError):
+            return False
+        finally:
+            await workers.close()
+        return True
+
     async def _append(self, task: OwnTask, writer: UfsWriter) -> None:
         ufs, workers = self._under_storages.of_mount(task.mount_id), _Workers(self._options)
         try:
@@ -74,12 +89,12 @@ class BlockCopier:
         finally:
             await workers.close()
 
-    async def _copy(self, block: BlockInfo, workers: _Workers, ufs: Ufs, writer: UfsWriter) -> None:
+    async def _copy(self, block: BlockInfo, workers: _Workers, ufs: Ufs | None, writer: UfsWriter) -> None:
         """Append a block. An error of the writer ends the copy, since the file's content is undefined after it."""
         holders = [worker_address(message) for message in self._addresses(block.block_id)]
         self._rng.shuffle(holders)
         holders.sort(key=workers.have_failed.__contains__)
-        sources = _Replicas(workers, holders, ufs, self._stored_at(block.block_id))
+        sources = _Replicas(workers, holders, ufs, None if ufs is None else self._stored_at(block.block_id))
         read = BlockRead(sources, block, 0, block.length)
         try:
             while not read.is_done:
@@ -112,7 +127,9 @@ class _Workers:
 class _Replicas(Sources):
     """The sources of one block, each tried once: the workers in the given order, and then its file in the storage."""
 
-    def __init__(self, workers: _Workers, holders: Sequence[WorkerAddress], ufs: Ufs, stored_at: str | None) -> None:
+    def __init__(
+        self, workers: _Workers, holders: Sequence[WorkerAddress], ufs: Ufs | None, stored_at: str | None
+    ) -> None:
         super().__init__()
         self._workers = workers
         self._ufs = ufs
@@ -124,6 +141,7 @@ class _Replicas(Sources):
             raise BlockDoesNotExist(f"No worker has block {read.block.block_id} now.")
         what = ReadRange(read.block.block_id, read.offset, read.end - read.offset, is_for_server=True)
         if isinstance(place, str):
+            assert self._ufs is not None
             return _StoredBlock(self._ufs, place, what)
         return WorkerSource(self._workers, Source(place, SourceKind.REMOTE), what, CHUNK_TIMEOUT_S)
 
@@ -142,7 +160,9 @@ class _StoredBlock(BlockSource):
         self._reader: UfsReader | None = None
 
     async def open(self) -> None:
-        if self._what.offset:  # a worker has sent the bytes before that
+        if verified := await open_verified(self._ufs, self._path, self._what.offset, self._what.length):
+            self._reader = verified
+        elif self._what.offset:  # a worker has sent the bytes before that
             self._reader = await self._ufs.open_reader(self._path, self._what.offset, self._what.length)
         else:
             self._reader = await open_checked(self._ufs, self._path)

@@ -6,9 +6,6 @@ TTL has expired (see `ops/live_writers.py`), and is deleted half a minute later,
 Such a file has its own object. If the storage cannot delete that when the writer gives up, the inode stays, with an
 expired TTL, and keeps the object known through fail-overs and renames of its directory. It is deleted here soon after
 the storage is available again; the hourly TTL check would find it as well.
-
-A file written at its own path must free that path at once, for the user's next attempt. Only this leader remembers its
-object. It is deleted if it is still the one that the writer stored, and no other file is stored at the path by then.
 """
 
 from __future__ import annotations
@@ -17,16 +14,12 @@ import asyncio
 import logging
 from functools import partial
 
-from msgspec import Struct
-
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.journal.entries import TtlAction
-from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.published_files import Content
-from pyalluxio.master.ops import live_writers, ttl_expire, write_through
+from pyalluxio.master.ops import live_writers, ttl_expire
 from pyalluxio.master.ops.ttl_expire import Due
-from pyalluxio.master.persist.target_writes import TargetWrites
+from pyalluxio.master.persist.publications import Publications
 from pyalluxio.path import is_temporary
 from pyalluxio.retry import RetryPolicy
 
@@ -39,40 +32,23 @@ PAGE = 200
 LOOK_INTERVAL_S = 30.0
 
 
-class Remains(Struct, frozen=True):
-    """The object of a file whose inode was deleted."""
-
-    path: str
-    content: Content
-
-
 class GivenUpFiles:
     """The files to delete, in the order of their next attempts."""
 
-    def __init__(self, master: FileSystemMaster, targets: TargetWrites) -> None:
+    def __init__(self, master: FileSystemMaster, publications: Publications) -> None:
         self._master = master
-        self._targets = targets
-        self._waiting: dict[int, Remains | None] = {}  # by inode id; None: the inode still exists
+        self._publications = publications
+        self._waiting: dict[int, None] = {}  # inode ids
         self._has_some = asyncio.Event()
         self._looked_until_ms = 0  # TTLs that expired before this time are processed
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def add(self, inode_id: int, path: str | None = None) -> None:
-        """Schedule the deletion of a file.
-
-        path  its path, if the inode was deleted: then only a known object can be deleted
-        """
-        if path is None:
-            self._add(inode_id, None)
-        elif (content := self._master.published.take(inode_id)) is not None:
-            self._master.published.leave(path, content)
-            self._add(inode_id, Remains(path, content))
-
-    def _add(self, inode_id: int, remains: Remains | None) -> None:
+    def add(self, inode_id: int) -> None:
+        """Schedule the deletion of a file."""
         if len(self._waiting) < WAITING_MAX:
-            self._waiting[inode_id] = remains
+            self._waiting[inode_id] = None
             self._has_some.set()
 
     async def run(self) -> None:
@@ -127,7 +103,7 @@ class GivenUpFiles:
                 due, start = ttl_expire.due(context, PAGE, start=start)
             for item in due:
                 if is_temporary(item.path) and item.action is not TtlAction.FREE:
-                    self._add(item.inode_id, None)
+                    self.add(item.inode_id)
             if start is None:
                 self._looked_until_ms = until_ms
                 return
@@ -139,10 +115,10 @@ class GivenUpFiles:
         Raises:   NotLeader.
         """
         failing: set[int] = set()  # mount ids
-        for inode_id, remains in list(self._waiting.items()):
+        for inode_id in list(self._waiting):
             await asyncio.sleep(0)
             with self._master.view() as context:
-                left = remains or ttl_expire.due_by_id(context, inode_id)
+                left = ttl_expire.due_by_id(context, inode_id)
                 mount_id = -1 if left is None else context.mounts.mount_of(left.path).mount_id
             if mount_id in failing:
                 continue
@@ -150,47 +126,25 @@ class GivenUpFiles:
             if left is None:
                 continue
             try:
-                await (self._delete_inode(left) if isinstance(left, Due) else self._delete_object(left))
+                await self._delete_inode(left)
             except NotLeader:
                 # A leader whose handover fails refuses changes for a short time, and continues.
                 if not self._master.pipeline.is_leading:
                     raise
-                self._add(inode_id, remains)
+                self.add(inode_id)
                 return True
             except AlluxioError as error:
                 log.debug("The abandoned file %s cannot be deleted yet: %s", left.path, error)
                 failing.add(mount_id)
-                self._add(inode_id, remains)  # to the end: it may be the only one that fails
+                self.add(inode_id)  # to the end: it may be the only one that fails
         return bool(failing)
 
     async def _delete_inode(self, due: Due) -> None:
-        target = self._targets.target_of(due.inode_id, due.path)
+        target = self._publications.target_of(due.inode_id, due.path)
         try:
             await self._master.delete(None, due.delete_request(), lambda context: ttl_expire.is_due(context, due))
         except FileDoesNotExist:
             return
-        _log_deleted(due.path)
+        log.info("Deleted %s, whose writer died, or abandoned it while the under storage did not answer.", due.path)
         if target is not None:
-            await self._targets.compare(target)
-
-    async def _delete_object(self, remains: Remains) -> None:
-        master, path = self._master, remains.path
-        fence = master.pipeline.fence()
-        async with master.locks.hold((path,), LOCK_TIMEOUT_S):
-            # After this, all changes proposed before the lock are committed.
-            await master.pipeline.submit(lambda batch: None)
-            with master.view() as context:
-                if write_through.is_stored(context, path):
-                    return
-                ufs_path, mount = context.mounts.resolve(path)
-            ufs = master.under_storages.of_mount(mount.mount_id)
-            found = await ufs.status(ufs_path)
-            if found is None or Content(found.length_bytes, found.content_hash or "") != remains.content:
-                return
-            async with fence.confirmed():
-                await ufs.delete_file(ufs_path)
-        _log_deleted(path)
-
-
-def _log_deleted(path: str) -> None:
-    log.info("Deleted %s, whose writer died, or abandoned it while the under storage did not answer.", path)
+            await self._publications.compare(target)

@@ -6,25 +6,32 @@ master reads them when it persists the file, and deletes them once the file is p
 The journal has their lengths, but not their paths, so a new leader lists the folders. Clusters that share an under
 storage use the same names there. A block belongs to this cluster only if a file here has it, with its length, and it
 was written at the time of the block. All others are left alone.
+
+A block whose file is deleted before the leader has found it has no such proof. So each block is also a publication
+(`ops/publication_state.py`), and the reconciler deletes what is left here.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader
 from pyalluxio.ids import file_id_of_block
-from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.journal.entries import PERSISTED, PublicationEntry
 from pyalluxio.master.id_map import IdMap
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_health import StorageFailed
+from pyalluxio.master.ops import publish, write_through
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.publication_state import Kind, Publication
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import BLOCKS, INODES
 from pyalluxio.ufs import UfsStatus
-from pyalluxio.ufs.reserved_paths import overflow_folder, overflow_path
+from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, overflow_folder, overflow_path, overflowed_block_of
 
 log = logging.getLogger(__name__)
 
@@ -64,6 +71,26 @@ class OverflowedBlocks:
                 raise FileDoesNotExist(f"Block {block_id} belongs to a file that was deleted while it was written.")
             self._mounts[block_id] = _mount_of(context, inode).mount_id
         self._has_some.set()
+
+    async def journal(self, block_id: int) -> None:
+        """Open the publication of a stored block, unless its worker has: official and older ones announce none."""
+        master, mount_id, ufs_path = self._master, self._mounts.get(block_id), self.path(block_id)
+        if mount_id is None or ufs_path is None:
+            return
+        with master.view() as context:
+            path = write_through.path_at(context, mount_id, ufs_path)
+        with suppress(StorageFailed):  # the block is safe without it
+            if not master.published.at(path) and (found := await master.under_storages.status(mount_id, ufs_path)):
+                entry = PublicationEntry(file_id_of_block(block_id), block_id, Kind.OVERFLOWED.value, mount_id, path)
+                entry.length, entry.content_hash, entry.is_stored = found.length_bytes, found.content_hash or "", True
+                await master.write(None, lambda context: publish.save(context, entry))
+                master.published.add(Publication(entry))
+
+    def needs(self, path: str) -> bool:
+        """Return whether the reconciler has to leave a block or its checksums alone for now."""
+        block_id = overflowed_block_of(path)
+        with self._master.view() as context:
+            return block_id is None or block_id in self._mounts or _is_needed(context, block_id)
 
     def path(self, block_id: int) -> str | None:
         """Return the path of a block in the under storage of its file; None: it is not there."""
@@ -146,7 +173,8 @@ class OverflowedBlocks:
                 try:
                     if path is not None:
                         async with fence.confirmed():
-                            await self._master.under_storages.of_mount(mount_id).delete_file(path)
+                            for each in (path + CHECKSUMS_SUFFIX, path):
+                                await self._master.under_storages.of_mount(mount_id).delete_file(each)
                         log.info("Deleted %s: its file is persisted or deleted.", path)
                 except NotLeader:
                     raise

@@ -7,7 +7,7 @@ the master itself reads files from them whose blocks only they have, a few at a 
 worker had space for.
 
 In a bucket a rename is a copy, so there the worker stores the file under its own key, with the leader's permission
-(`direct_publications`). Only workers of release 0.2 use the temporary name there. Either way the storage decides the
+(`publications.py`). Only workers of release 0.2 use the temporary name there. Either way the storage decides the
 condition that no other program's file is replaced; a file that meets one is moved aside (`ops/conflicts.py`).
 """
 
@@ -24,27 +24,28 @@ from typing import Any, Protocol
 from msgspec import Struct, field
 
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly, UfsRefused, refusal_in
-from pyalluxio.journal.entries import TO_BE_PERSISTED
+from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.published_files import Content
-from pyalluxio.master.ops import conflicts, persist_done, write_through
+from pyalluxio.master.ops import conflicts, older_version, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.publication_state import Kind, Publication
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.persist import publish_together
-from pyalluxio.master.persist.direct_publications import Comparison, DirectPublications
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
-from pyalluxio.master.persist.publications import Place
+from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
-from pyalluxio.ufs import ConditionFailed, CreateOptions, Ufs, UfsWriter, attributes
+from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.reserved_paths import persist_path
 from pyalluxio.wire.blocks.checksums import NO_GOOD_COPY
+from pyalluxio.wire.gen.publication_pb2 import Step
 
 log = logging.getLogger(__name__)
 
@@ -133,6 +134,8 @@ class Write(Protocol):
 class Persistence:
     """Assigns files to workers, processes their reports, and writes files that no worker can write."""
 
+    publications: Publications  # the master sets it
+
     def __init__(
         self,
         master: FileSystemMaster,
@@ -151,7 +154,6 @@ class Persistence:
         self._master = master
         self._holders = holders
         self._write = write
-        self.direct = DirectPublications(master, self)
         self._queue = PersistQueue(wait_ms_max)
         self._asked_ms: dict[int, int] = {}
         self._registration_count = registration_count
@@ -243,21 +245,15 @@ class Persistence:
         else:
             self._queue.withdraw(file_id)
 
-    async def has_content(self, file_id: int, ufs: Ufs, ufs_path: str) -> bool:
-        """Return whether a stored file has the bytes of a waiting one, which are read from workers."""
+    async def digest_of(self, file_id: int) -> str:
+        """Return the digest of a waiting file, whose bytes are read from workers; "" if it no longer waits."""
         with self._master.view() as context:
             inode = persist_done.waiting(context, file_id)
             if inode is None:
-                return False
+                return ""
             task = self._task_of(context, inode)
-        async with await ufs.open_reader(ufs_path) as reader:
-            if reader.file_bytes != inode.length_bytes:
-                return False
-            try:
-                await self._write(task, Comparison(reader.read))
-            except ConditionFailed:
-                return False
-        return True
+        await self._write(task, digest := Digest())
+        return str(digest)
 
     async def set_aside(self, file_id: int, path: str, stored: FoundStatus, stored_at: str = "") -> bool:
         """Move a waiting file out of the way of another program's; return whether it was still at this path.
@@ -265,6 +261,7 @@ class Persistence:
         stored_at  the path of that one, if it is a directory above `path` in the namespace
         """
         stored_at = stored_at or path
+        await self._master.published.until_looked_up(path)  # it may be the version that the file has overwritten
         with self._master.view() as context:
             inode = persist_done.waiting(context, file_id)
             if inode is None:
@@ -324,8 +321,6 @@ class Persistence:
         self.history = PersistHistory()
         sweeping = asyncio.create_task(Leftovers(self._master).run(self._look_for_leftovers), name="persist-leftovers")
         sweeping.add_done_callback(_log_mistake)
-        doubting = asyncio.create_task(self.direct.watch_doubts(), name="persist-doubts")
-        doubting.add_done_callback(_log_mistake)
         try:
             await self._find_waiting()
             while True:
@@ -340,7 +335,7 @@ class Persistence:
         except NotLeader:
             return  # the new leader finds the files itself
         finally:
-            for task in (sweeping, doubting, *self._own):
+            for task in (sweeping, *self._own):
                 task.cancel()
 
     async def _own_task_ended(self) -> None:
@@ -510,7 +505,12 @@ class Persistence:
             if inode is None or announced is None or inode.temp_ufs_path == temp_path:
                 await self._publish(file_id)
             else:
-                await self.direct.finish(Place(file_id, mount_id, inode.temp_ufs_path), Content(*announced))
+                # It was granted below feature level 4, so only its inode has a record.
+                with self._master.view() as context:
+                    path = write_through.path_at(context, mount_id, inode.temp_ufs_path)
+                entry = PublicationEntry(file_id, 0, Kind.PERSISTED.value, mount_id, path, *announced)
+                entry.replaced_hash = older_version.hash_in(older_version.fingerprint_of(inode))
+                self._master.published.add(Publication(entry))
         except NotLeader:
             return
         except AlluxioError as error:
@@ -604,8 +604,10 @@ class Persistence:
         ufs = self._master.under_storages.of_mount(task.mount_id)
         writer = await ufs.create(task.ufs_path, CreateOptions(length_bytes=length_bytes, xattr=task.xattr))
         try:
-            await self._write(task, writer)
-            await self.direct.close(Place(task.file_id, task.mount_id, task.ufs_path), writer, length_bytes)
+            await self._write(task, digest := Digest(writer))
+            step = Step(isPersisted=True, fileId=task.file_id, ufsPath=task.ufs_path, length=length_bytes)
+            step.digest = str(digest)
+            await self.publications.store(task.mount_id, step, writer)
         except (ConditionFailed, FileDoesNotExist, NotLeader):
             await writer.abort()  # the publication has decided how the file goes on, or the next leader does
         except BaseException:
@@ -623,6 +625,7 @@ class Persistence:
             self._leave(file_id)
             await self._discard(file_id)
             return
+        await self._master.published.until_looked_up(path)
         try:
             planned = Planned(None, (path,), Operation(_plan_publishing, _run_publishing), file_id)
             done, path, failure = await self._master.write_planned(planned)

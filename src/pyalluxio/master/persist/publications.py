@@ -1,259 +1,430 @@
-"""Permission to publish a file in the under storage: workers that write files through ask the leader for it.
+"""Turns the calls of writers into the events of `ops/publication_state.py`, and locks their paths meanwhile.
 
-    ASK     which file is being written there, and its temporary path until it is complete
-    BEGIN   the master locks the path, and agrees if exactly this file is still there
-    END     the worker has published the file, or failed to; the lock is released
+    ASK           which file is being written at a path, and where its content waits until it is complete
+    BEGIN         announces the object. The leader locks the path, journals the attempt, and replies with its condition
+    END           reports the object, or that the condition has failed, or neither
+    CompleteFile  closes the publication of a file that is written through; for a small one it is also the report
 
-A file does not replace another program's object at its path, unless it was created with `overwrite`. The worker detects
-one when it gives the file its name, and END reports it.
-
-Official clients do not send a file id: theirs is the file at the path when the stream begins.
-
-The lock is a lease (`leases.py`). So a file may be published without a lock, if its worker was paused, or by permission
-of a leader that died. END then checks whether the file still belongs there. If it was deleted, renamed or replaced
-meanwhile, the published object is deleted, unless another file is stored there by now.
-
-A worker may also die after it has published a file and before it reports that. The writer then deletes the file, and an
-object that stayed would be loaded as another program's, without the file's attributes. So BEGIN announces the length,
-and the content hash if the worker can predict it. If no report follows, the leader looks at the path before it unlocks
-it: a new object that matches counts as the file's own, and is deleted with it. This holds only for files that may
-replace any object. Had their worker lived a moment longer, an object of another program would be gone as well.
-
-To know that an object is new, the leader also looks at the path before the worker publishes. The worker waits for that
-if the file was created with its length, as the objects of the S3 endpoint are. An announced hash is then journaled
-before the worker publishes instead of afterwards, so the object is recognized even if worker and leader die together.
-Small streams would get much slower in a bucket, so their upload does not wait. If it overtakes the look, its object
-counts as an older one, and is kept. There is no look if the creation of the file has just shown that its key is free;
-the hash is then journaled while the object is on its way.
-
-Hidden files in a bucket have a protocol of their own, see `target_writes.py`.
+The lock is a lease, which the worker renews by sending BEGIN again. It ends with the report, or for a hidden file with
+CompleteFile. In a bucket, even a plain overwrite gets a condition, as a fence: the version that the leader knows. So a
+request that outlives its lease cannot replace a later version. If the fence fails, the worker asks for a new one.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import secrets
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
+from typing import Any
 
-from msgspec import Struct
+from msgspec.structs import replace
 
-from pyalluxio.errors import AlluxioError, FileDoesNotExist
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidArgument
+from pyalluxio.journal.entries import PublicationEntry
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.published_files import Content
-from pyalluxio.master.namespace.storage.under_storages import fingerprint_text
-from pyalluxio.master.ops import write_through
-from pyalluxio.master.ops.ufs_steps import StepResult
-from pyalluxio.master.persist.leases import Lease, Leases, content_in
-from pyalluxio.path import is_temporary
-from pyalluxio.wire.gen import publication_pb2
+from pyalluxio.master.ops import complete_file, publish, target_write, write_through
+from pyalluxio.master.ops.changes import Operation, Planned
+from pyalluxio.master.ops.complete_file import CompleteFileRequest
+from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.get_new_block_id import file_to_write
+from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.publication_state import Content, Event, Kind, Publication, State
+from pyalluxio.master.ops.rename import RenameRequest
+from pyalluxio.master.ops.target_write import TargetWrite
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
+from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.retry import now_s
+from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
+from pyalluxio.ufs.reserved_paths import overflowed_block_of
+from pyalluxio.wire.gen import publication_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-
-class Place(Struct, frozen=True):
-    """A file that is written through, and its final path."""
-
-    file_id: int
-    mount_id: int
-    ufs_path: str
+# Workers renew their lease several times within this time.
+SILENT_S = 6.0
+# While the path of a waiting file is locked, the leader checks this often that the bucket still answers.
+CHECK_S = 2.0
 
 
-class _AnnouncedLease(Lease):
-    recorded: Content | None = None  # what BEGIN has announced, if that is journaled
+class _Lease:
+    """The lock of one publication. Its task takes the lock, grants the request, and waits for the report."""
+
+    task: asyncio.Task[None]
+
+    def __init__(self, publication: Publication, write: TargetWrite, fence: Fence) -> None:
+        self.publication = publication
+        self.write = write
+        self.fence = fence
+        self.granted: asyncio.Future[pb.Reply] = asyncio.get_running_loop().create_future()
+        self.lock: PathLock | None = None
+        self.is_over = False  # a report can no longer rely on the lock
+        self.expires = True  # not while this master itself is the writer
+        self.has_news = asyncio.Event()
+
+    def on(self, event: Event, stored: Content | None = None) -> None:
+        self.publication.on(event, stored)
+        self.has_news.set()
 
 
 class Publications:
-    """The leases of one master, by the numbers that workers have chosen for them."""
+    """The leases of one master.
 
-    def __init__(self, master: FileSystemMaster) -> None:
+    resync  compares a path with its under storage
+    """
+
+    def __init__(
+        self,
+        master: FileSystemMaster,
+        reconciler: Reconciler,
+        waiting: WaitingFiles,
+        resync: Callable[[str], Awaitable[object]],
+    ) -> None:
         self._master = master
-        self._leases = Leases[_AnnouncedLease](master)
+        self._published = master.published
+        self._reconciler = reconciler
+        self._waiting = waiting
+        self._resync = resync
+        self._leases: dict[tuple[int, int], _Lease] = {}
 
-    async def answer(self, mount_id: int, request: publication_pb2.Step) -> publication_pb2.Reply:
-        """Handle one request of a worker.
+    def _lease(self, key: tuple[int, int]) -> _Lease | None:
+        lease = self._leases.get(key)
+        return lease if lease is not None and lease.fence.holds() and not lease.is_over else None
 
-        Raises:   FileDoesNotExist: the file is no longer at its path.
-        """
-        place = Place(request.fileId, mount_id, request.ufsPath)
-        if request.kind == publication_pb2.ASK:
-            return self._ask(place, request.fileId if request.HasField("fileId") else None)
-        if request.kind == publication_pb2.BEGIN:
-            await self._begin(place, request.number, content_in(request))
-            return publication_pb2.Reply(fileId=place.file_id, onlyNew=not await self._may_replace(place))
-        await self._end(place, request)
-        return publication_pb2.Reply(fileId=place.file_id)
+    # --- workers -----------------------------------------------------------------------------------------------------
 
-    def _ask(self, place: Place, file_id: int | None) -> publication_pb2.Reply:
-        """Without a path, the request is for content that has no file yet."""
-        with self._master.view() as context:
-            if file_id is None or place.ufs_path:
-                path = write_through.path_at(context, place.mount_id, place.ufs_path)
-                file_id = write_through.file_at(context, path, file_id).id
-            if not place.ufs_path:
-                write_through.check_writable(context, place.mount_id)
-            unfinished = write_through.unfinished_path(context, place.mount_id, file_id)
-            knows_targets = write_through.supports_targets(context)
-            return publication_pb2.Reply(fileId=file_id, unfinishedUfsPath=unfinished, knowsTargets=knows_targets)
-
-    async def _begin(self, place: Place, number: int, announced: Content | None) -> None:
-        lease = self._leases.get(number)
-        if lease is None or not lease.fence.holds():
-            new = _AnnouncedLease(self._master.pipeline.fence())
-            lease = self._leases.start(number, place.file_id, new, partial(self._hold, place, announced))
+    async def answer(self, mount_id: int, step: pb.Step) -> pb.Reply:
+        """Handle one request of a worker. Raises like `publish.grant`."""
+        if step.overflowedUfsPath:
+            return pb.Reply(isJournaled=await self._announce_overflowed(mount_id, step))
+        if step.kind == pb.ASK:
+            return self._ask(mount_id, step)
+        if step.isRenewal:  # a new lease would hide that the path was unlocked in between
+            if (lease := self._lease((step.fileId, step.number))) is not None:
+                lease.has_news.set()
+        elif step.kind == pb.BEGIN:
+            return await self._begin(*self._parse(mount_id, step))
         else:
-            lease.renew()
-        await asyncio.shield(lease.granted)
+            event = Event.STORE if step.HasField("length") else Event.REFUSE if step.isTaken else Event.LOSE_TRACK
+            await self._end(*self._parse(mount_id, step), event)
+        return pb.Reply(fileId=step.fileId)
 
-    async def _may_replace(self, place: Place) -> bool:
-        """Return whether a file may replace the object at its path; without `overwrite` only its own."""
-        published = self._master.published
-        if published.is_overwriting(place.file_id):
-            return True
+    def _ask(self, mount_id: int, step: pb.Step) -> pb.Reply:
+        """Official clients name no file: theirs is the one at the path. Without a path, content has no file yet."""
+        file_id = step.fileId if step.HasField("fileId") else None
         with self._master.view() as context:
-            own = published.own_at(write_through.path_at(context, place.mount_id, place.ufs_path), place.file_id)
-        if not own:
-            return False
-        found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
-        return found is not None and Content(found.length_bytes, found.content_hash or "") in own
+            if file_id is None or step.ufsPath:
+                path = write_through.path_at(context, mount_id, step.ufsPath)
+                file_id = write_through.file_at(context, path, file_id).id
+            if not step.ufsPath:
+                write_through.check_writable(context, mount_id)
+            unfinished = write_through.unfinished_path(context, mount_id, file_id)
+            knows_targets = write_through.supports_targets(context)
+            return pb.Reply(fileId=file_id, unfinishedUfsPath=unfinished, knowsTargets=knows_targets)
 
-    async def _hold(self, place: Place, announced: Content | None, lease: _AnnouncedLease) -> None:
+    def _parse(self, mount_id: int, step: pb.Step) -> tuple[PublicationEntry, TargetWrite]:
+        with self._master.view() as context:
+            path = write_through.path_at(context, mount_id, step.overflowedUfsPath or step.ufsPath)
+            target = write_through.path_at(context, mount_id, step.targetUfsPath) if step.targetUfsPath else path
+        kind = Kind.PERSISTED if step.isPersisted else Kind.HIDDEN if step.targetUfsPath else Kind.IN_PLACE
+        length = step.length if step.HasField("length") else -1
+        entry = PublicationEntry(
+            step.fileId, step.number, kind.value, mount_id, target, length, step.contentHash, step.digest
+        )
+        if kind is Kind.PERSISTED and not self._is_bucket(entry):
+            raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
+        entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
+        if_file_id = step.ifFileId if step.HasField("ifFileId") else None
+        return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
+
+    def _is_bucket(self, entry: PublicationEntry) -> bool:
+        return self._master.under_storages.of_mount(entry.mount_id).is_object_store
+
+    async def _announce_overflowed(self, mount_id: int, step: pb.Step) -> bool:
+        entry = replace(self._parse(mount_id, step)[0], kind=Kind.OVERFLOWED.value, may_overwrite=False)
+        if overflowed_block_of(entry.path) is None:
+            raise InvalidArgument(f"{step.overflowedUfsPath} is not the path of an overflowed block.")
+        await self._master.write(None, partial(publish.save, entry=entry))
+        self._published.add(Publication(entry))
+        with self._master.view() as context:
+            return publish.is_journaled(context)
+
+    async def _begin(self, entry: PublicationEntry, write: TargetWrite, *, expires: bool = True) -> pb.Reply:
+        """A repeated BEGIN without a length means that a fence has failed; workers of 0.2 renew their lease so."""
+        key = (entry.file_id, entry.number)
+        earlier, lease = self._published.open.get(key), self._lease(key)
+        asks_again = earlier is not None and entry.length < 0 and self._is_fenced(earlier.entry)
+        if lease is None:
+            publication = Publication(entry if earlier is None else earlier.entry, State.ANNOUNCED)
+            lease = self._leases[key] = _Lease(publication, write, self._master.pipeline.fence())
+            lease.expires = expires
+            lease.task = self._master.run_in_background(self._run(lease, asks_again), f"publish-{entry.file_id}")
+            lease.task.add_done_callback(lambda task: task.cancelled() or task.exception())
+        elif asks_again and lease.publication.state is State.GRANTED:
+            lease.granted = asyncio.get_running_loop().create_future()
+            lease.on(Event.ASK_AGAIN)
+        lease.has_news.set()
+        granted = lease.granted
+        await asyncio.wait(list[asyncio.Future[Any]]((granted, lease.task)), return_when=asyncio.FIRST_COMPLETED)
+        if granted.done():
+            return granted.result()
+        raise (not lease.task.cancelled() and lease.task.exception()) or self._master.not_serving()
+
+    def _is_fenced(self, entry: PublicationEntry) -> bool:
+        """Workers of 0.2, which announce no length, know no fence; and in a folder, no request can be sent twice."""
+        return entry.may_overwrite and (entry.kind == Kind.HIDDEN or (entry.length >= 0 and self._is_bucket(entry)))
+
+    async def _end(self, report: PublicationEntry, write: TargetWrite, event: Event) -> None:
+        key, stored = (report.file_id, report.number), Content(report.length, report.content_hash)
+        if (lease := self._lease(key)) is not None and (lease.granted.done() or event is Event.LOSE_TRACK):
+            lease.on(event, stored)
+            if event is Event.LOSE_TRACK and not self._is_bucket(report):
+                lease.publication.look_count = len(PAUSES_S)  # in a folder, a call that has returned is over
+            elif event is not Event.LOSE_TRACK and report.kind != Kind.HIDDEN:
+                await asyncio.shield(lease.task)
+            return
+        if event is Event.LOSE_TRACK or (
+            event is Event.REFUSE and report.kind == Kind.HIDDEN and key not in self._published.open
+        ):
+            return
+        if (publication := self._published.open.get(key)) is None:
+            self._published.add(publication := Publication(replace(report, is_final=write.only_new)))
+        publication.on(event, stored)
+        gone = None
         try:
             with self._master.view() as context:
-                path = write_through.path_at(context, place.mount_id, place.ufs_path)
-            async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
-                # After this, all changes proposed before the lock are committed.
-                await self._master.pipeline.submit(lambda batch: None)
-                with self._master.view() as context:
-                    write_through.file_at(context, path, place.file_id)
-                # At a temporary path, any object is deleted with the file.
-                if is_temporary(path) or not self._master.published.is_overwriting(place.file_id):
-                    announced = None
-                earlier = None if announced is None else await self._look_first(place, lease, announced)
-                lease.grant()
-                await lease.wait()
-                lease.is_over = True
-                if lease.is_taken:
-                    await self._leave_stored(path, place.file_id, lock)
-                elif announced is not None and lease.stored is None:
-                    await self._look_again(place, announced, earlier)
-        except AlluxioError as error:
-            if lease.granted.done() and not lease.is_taken:
-                log.warning("%s may stay in the under storage, although its worker failed: %s", place.ufs_path, error)
+                publish.file_of(context, report, write)
+        except FileDoesNotExist as error:
+            gone = error
+        if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
+            await self._reconciler.look(publication)
+        if gone is not None and report.kind != Kind.PERSISTED:
+            raise gone
+
+    async def store(self, mount_id: int, step: pb.Step, writer: UfsWriter) -> None:
+        """Publish a file that this master has written. Raises like `answer`, and the errors of the storage."""
+        step.number, step.contentHash = secrets.randbits(63), await writer.expected_hash() or ""
+        (entry, write), event = self._parse(mount_id, step), Event.LOSE_TRACK
+        try:
+            granted = await self._begin(entry, write, expires=False)
+            content_hash = await writer.close(condition=Condition(granted.ifHash or None))
+            entry, event = replace(entry, content_hash=content_hash or ""), Event.STORE
+        except ConditionFailed:
+            event = Event.REFUSE
             raise
+        finally:
+            await self._end(entry, write, event)
 
-    async def _look_first(self, place: Place, lease: _AnnouncedLease, announced: Content) -> Content | None:
-        """Return the object that is at the path before the worker publishes, and journal the announced one."""
-        waits = self._master.published.has_length(place.file_id)
-        is_free = self._master.published.was_free(place.file_id, self._master.clock.monotonic_s())
-        if is_free or not waits:
-            lease.grant()
-        earlier = None if is_free else await content_at(self._master, place)
-        if waits and announced.content_hash and announced != earlier:
-            await self._record(place, announced.length_bytes, announced.content_hash)
-            lease.recorded = announced
-        return earlier
+    # --- the lease ---------------------------------------------------------------------------------------------------
 
-    async def _look_again(self, place: Place, announced: Content, earlier: Content | None) -> None:
-        """Record the object at the path if it is new and matches what its silent worker has announced."""
-        found = await self._master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
-        if found is None or found.is_directory:
-            return
-        later = Content(found.length_bytes, found.content_hash or "")
-        is_predictable = bool(announced.content_hash) and not found.is_hash_opaque
-        matches = later == announced if is_predictable else later.length_bytes == announced.length_bytes
-        if matches and later != earlier:
-            await self._record(place, later.length_bytes, later.content_hash)
+    async def _run(self, lease: _Lease, asks_again: bool) -> None:
+        publication, entry = lease.publication, lease.publication.entry
+        try:
+            if entry.kind == Kind.PERSISTED:
+                self._master.under_storages.health(entry.mount_id).check(f'"{entry.path}" cannot be persisted')
+                await self._published.until_looked_up(entry.path)
+                # No condition keeps the keys `a` and `a/b` apart.
+                await self._waiting.give_way(entry.file_id, entry.path, self._master.clashes.at_or_above(entry.path))
+            locked = tuple(dict.fromkeys((lease.write.path, entry.path)))
+            async with self._master.locks.hold(locked, LOCK_TIMEOUT_S) as lease.lock:
+                await self._hold(lease, lease.lock, asks_again)
+        except FileDoesNotExist:
+            if entry.kind == Kind.PERSISTED:
+                self._waiting.repeat(entry.file_id)  # it may wait at another path
+            raise
+        finally:
+            lease.is_over = True
+            publication.on(Event.LOSE_TRACK)
+            if self._leases.get(publication.key) is lease:
+                del self._leases[publication.key]
+        if entry.kind == Kind.HIDDEN and publication.state is State.UNKNOWN and not entry.digest:
+            await self.compare(entry.path)  # its object may be there, and not have been recognized
 
-    async def _end(self, place: Place, request: publication_pb2.Step) -> None:
-        lease, stored = self._leases.take(request.number), content_in(request)
-        if request.isTaken:
-            await self._end_taken(place, lease)
-            return
-        if lease is not None:
-            lease.end()
-        if stored is None:
-            return
-        if lease is None or not (lease.granted.done() and lease.holds()):
-            await self._settle(place, stored.length_bytes, stored.content_hash)
-            return
-        lease.stored = stored
-        self._master.published.report(place.file_id, stored)
-        if lease.recorded != stored:
-            await self._record(place, stored.length_bytes, stored.content_hash)
+    async def _hold(self, lease: _Lease, lock: PathLock, asks_again: bool) -> None:
+        publication = lease.publication
+        while publication.state is State.ANNOUNCED:
+            lease.granted.set_result(await self._grant(lease, lock, asks_again))
+            granted, asks_again = publication.entry, True
+            await self._wait(lease)
+        lease.is_over = True
+        publication.on(Event.LOSE_TRACK)
+        lease.fence.check()
+        state, kind = publication.state, publication.entry.kind
+        if state is State.UNKNOWN or (state is State.STORED and kind == Kind.HIDDEN):
+            await self._reconciler.settle(publication.entry.path, await self._reconciler.status(publication), lock)
+        elif state is State.STORED and lease.granted.result().isEndOptional and _announces(granted, publication.entry):
+            return  # the journal knows enough, and CompleteFile follows
+        elif state is not State.CLOSED:
+            await self._reconciler.settle_report(publication, lock)
 
-    async def _record(self, place: Place, length_bytes: int, content_hash: str) -> None:
-        """Remember a file's object. If its writer and this master die, the next leader deletes it with the file."""
-        self._master.published.add(place.file_id, Content(length_bytes, content_hash))
-        if not is_temporary(place.ufs_path):  # there, no other program has an object
-            await self._master.write(
-                None, lambda context: write_through.record_published(context, place.file_id, length_bytes, content_hash)
-            )
+    async def _grant(self, lease: _Lease, lock: PathLock, asks_again: bool) -> pb.Reply:
+        publication, entry = lease.publication, lease.publication.entry
+        is_bucket, is_repeated = self._is_bucket(entry), publication.key in self._published.open
+        if is_repeated:
+            self._published.add(publication)
+        seen_hash = await self._look_first(publication, lock, asks_again)
+        has_rival = any(each is not publication for each in self._published.at(entry.path, entry.file_id))
 
-    async def _end_taken(self, place: Place, lease: Lease | None) -> None:
-        if lease is not None:
-            lease.is_taken = True
-            lease.end()
-            await asyncio.wait([lease.ended])
-            return
-        with self._master.view() as context:
-            path = write_through.path_at(context, place.mount_id, place.ufs_path)
-        await self._leave_stored(path, place.file_id)
+        def grant(context: OpContext) -> tuple[PublicationEntry, bool]:
+            if not is_repeated:
+                publish.check_first(context, entry, publish.file_of(context, entry, lease.write), has_rival=has_rival)
+            # In secure mode only a worker's word counts: a client could claim another program's object.
+            trusts_client = publish.is_journaled(context) and not context.settings.is_secure
+            return publish.grant(context, entry, lease.write, seen_hash, is_bucket=is_bucket), trusts_client
 
-    async def _leave_stored(self, path: str, file_id: int, lock: PathLock | None = None) -> None:
-        """Keep another program's object when the file's writer deletes the file next."""
-        self._master.published.refuse(file_id)
-        await self._master.write(
-            None, lambda context: write_through.leave_stored(context, path, file_id), (path,), lock
+        lease.fence.check()
+        publication.entry, trusts_client = await self._master.write(None, grant, lock.paths, lock)
+        self._published.add(publication)
+        publication.on(Event.GRANT)
+        entry = publication.entry
+        reply = pb.Reply(fileId=entry.file_id, isFence=self._is_fenced(entry))
+        reply.isEndOptional = (
+            trusts_client and entry.kind != Kind.PERSISTED and bool(entry.digest or entry.content_hash)
         )
+        if reply.isFence or not entry.may_overwrite:
+            reply.onlyNew, reply.ifHash = not entry.replaced_hash, entry.replaced_hash
+        return reply
 
-    async def _settle(self, place: Place, length_bytes: int, content_hash: str) -> None:
-        """Check whether a file that was published without a lock belongs at its path; delete it if not.
+    async def _look_first(self, publication: Publication, lock: PathLock, asks_again: bool) -> str | None:
+        """Settle earlier attempts at the key; return the hash of what the file may replace there, if that was seen."""
+        entry = publication.entry
+        earlier = [each for each in self._published.at(entry.path) if each is not publication]
+        # Without a condition, only a look tells an older object from the file's own.
+        is_blind = entry.may_overwrite and entry.length >= 0 and not self._is_fenced(entry)
+        if not (earlier or asks_again or (is_blind and not paths.is_temporary(entry.path))):
+            return None
+        there = content_of(await self._published.settled(entry.path, await self._reconciler.status(publication), lock))
+        is_left_over = any(each.awaited_id == entry.file_id and not each.entry.is_final for each in earlier)
+        may_replace = entry.kind == Kind.HIDDEN or entry.may_overwrite or is_left_over
+        return None if not may_replace else "" if there is None else there.content_hash
 
-        Raises:   FileDoesNotExist: it is not.
-        """
-        fence = self._master.pipeline.fence()
-        with self._master.view() as context:
-            path = write_through.path_at(context, place.mount_id, place.ufs_path)
-        async with self._master.locks.hold((path,), LOCK_TIMEOUT_S):
-            await self._master.pipeline.submit(lambda batch: None)
-            gone = None
-            with self._master.view() as context:
-                try:
-                    write_through.file_at(context, path, place.file_id)
-                except FileDoesNotExist as error:
-                    gone = error
-                is_stored = write_through.is_stored(context, path)
-            if gone is None:
-                await self._record(place, length_bytes, content_hash)
+    async def _wait(self, lease: _Lease) -> None:
+        """Wait until the writer has no more use for the lock, or is silent."""
+        publication, entry, heard_s = lease.publication, lease.publication.entry, now_s()
+        while publication.state is State.GRANTED or (publication.state is State.STORED and entry.kind == Kind.HIDDEN):
+            lease.has_news.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(min(CHECK_S, SILENT_S)):
+                    await lease.has_news.wait()
+                heard_s = now_s()
+            if lease.is_over or not lease.fence.holds():
                 return
-            content = Content(length_bytes, content_hash)
-            if not is_stored:
-                await delete_published(self._master, place, content, fence)
-            elif await content_at(self._master, place) == content:
-                log.error("%s was replaced by a late writer of an older file; sync or restore it.", place.ufs_path)
-        raise gone
+            if lease.expires and now_s() - heard_s >= SILENT_S:
+                log.warning("The writer of %s has been silent for %g s; the path is unlocked.", entry.path, SILENT_S)
+                return
+            if entry.kind == Kind.PERSISTED and publication.state is State.GRANTED:
+                # Clients must be able to replace, rename and delete their cached files while the bucket is away.
+                with suppress(AlluxioError):
+                    await self._reconciler.status(publication)
+                if self._master.under_storages.health(entry.mount_id).is_away:
+                    return
+                heard_s = now_s() if lease.has_news.is_set() else heard_s
+
+    # --- clients -----------------------------------------------------------------------------------------------------
+
+    def target_of(self, file_id: int | None, path: str) -> str | None:
+        """Return the path at which a worker may have stored the object of a hidden file; None if there is none."""
+        if file_id is None or not paths.is_temporary(path):
+            return None
+        with self._master.view() as context:
+            return target_write.target_of(context, file_id, path)
+
+    async def compare(self, path: str) -> None:
+        """Let the namespace show what the storage has at a path that a failed write may have changed."""
+        try:
+            await self._resync(path)
+        except AlluxioError as error:
+            log.info("%s was not compared with its under storage after a failed write: %s", path, error)
+
+    def _reported_by(self, completion: CompleteFileRequest, path: str) -> tuple[Publication | None, _Lease | None]:
+        """Return the publication of a file and its lease. The client's call stands for END, where that is optional."""
+        file_id = completion.file_id
+        if file_id is None and self._published.at(path):
+            with self._master.view() as context:
+                file_id = -1 if (inode := inode_at(context.tx, path)) is None else inode.id
+        own = [each for each in self._published.at(path, file_id) if each.entry.kind != Kind.PERSISTED]
+        if not own or (lease := self._lease(own[-1].key)) is None:
+            return (own[-1] if own else None), None
+        entry, is_optional = own[-1].entry, lease.granted.done() and lease.granted.result().isEndOptional
+        if is_optional and (completion.file_id, completion.ufs_length) == (entry.file_id, entry.length):
+            lease.on(Event.STORE, Content(entry.length, completion.content_hash or entry.content_hash))
+        return own[-1], lease
+
+    async def complete(self, user: str, completion: CompleteFileRequest) -> None:
+        """Complete a file at its own path, and close its publication if it has one. Raises like `complete_file.run`."""
+        master, locked = self._master, (completion.path,)
+        publication, lease = self._reported_by(completion, completion.path)
+        if lease is not None and lease.publication.state is State.STORED:
+            await asyncio.wait([lease.task])
+
+        def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
+            complete_file.run(context, request, results)
+            if publication is not None:
+                publish.close(context, publication.key)
+
+        if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
+            results = UfsResults({completion.path: _as_result(await self._reconciler.status_of_stored(publication))})
+            await master.write(user, lambda context: run(context, completion, results), locked)
+        else:
+            await master.write_planned(Planned(user, locked, Operation(complete_file.plan, run), completion))
+        if publication is not None:
+            self._reconciler.closed(publication)
+
+    async def complete_hidden(self, user: str, completion: CompleteFileRequest, move: RenameRequest) -> None:
+        """Complete a file that has a target, and rename it. Raises like `target_write.finish`."""
+        master, locked = self._master, (completion.path, move.new_path)
+        with master.view(user) as context:
+            if context.settings.is_secure:  # before the lease is used up, or an overtaken file is deleted
+                file_to_write(context, completion.path, completion.file_id)
+            mount_id = context.mounts.mount_of(move.new_path).mount_id
+        known, lease = self._reported_by(completion, move.new_path)
+        publication = known or Publication(PublicationEntry(-1, -1, Kind.HIDDEN, mount_id, move.new_path))
+
+        async def finish(found: FoundStatus | None, lock: PathLock) -> None:
+            def run(context: OpContext) -> None:
+                target_write.finish(context, completion, move, _as_result(found))
+                publish.close(context, publication.key)
+
+            try:
+                await master.write(user, run, locked, lock)
+                self._reconciler.closed(publication)
+            finally:
+                if lease is not None:
+                    lease.is_over = True
+                    lease.has_news.set()
+
+        if lease is not None and _has_stored(publication, completion):
+            found = await self._reconciler.status_of_stored(publication)
+            if self._lease(publication.key) is lease and lease.lock is not None:
+                lease.expires = False
+                await asyncio.shield(master.run_in_background(finish(found, lease.lock), "complete-hidden"))
+                return
+        async with master.locks.hold(locked, LOCK_TIMEOUT_S) as lock:
+            found = await self._reconciler.status(publication)
+            is_current = content_of(found) == Content(completion.ufs_length, completion.content_hash or "")
+            await finish(found if is_current else None, lock)
+        if not is_current:
+            await self.compare(move.new_path)
 
 
-async def described(master: FileSystemMaster, place: Place, content: Content) -> StepResult:
-    """Return the fingerprint of an object that a worker has reported; a bucket needs no request for that."""
-    ufs = master.under_storages.of_mount(place.mount_id)
-    status = await ufs.status_of_written(place.ufs_path, content.length_bytes, content.content_hash)
-    is_opaque = status is not None and status.is_hash_opaque
-    return StepResult(fingerprint_text(ufs, status), length_bytes=content.length_bytes, is_hash_opaque=is_opaque)
+def _announces(granted: PublicationEntry, stored: PublicationEntry) -> bool:
+    """Return whether any leader can recognize a stored object by what was journaled before."""
+    return bool(granted.digest) or granted.content_hash == stored.content_hash
 
 
-async def content_at(master: FileSystemMaster, place: Place) -> Content | None:
-    """Return the file that the under storage has at a place."""
-    found = await master.under_storages.of_mount(place.mount_id).status(place.ufs_path)
-    return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+def _has_stored(publication: Publication, completion: CompleteFileRequest) -> bool:
+    content = Content(completion.ufs_length, completion.content_hash or "")
+    return completion.file_id is not None and publication.state is State.STORED and publication.content == content
 
 
-async def delete_published(master: FileSystemMaster, place: Place, content: Content, fence: Fence) -> None:
-    """Delete an object that no file claims, unless it was replaced; the caller has locked its path."""
-    if await content_at(master, place) == content:
-        async with fence.confirmed():
-            await master.under_storages.of_mount(place.mount_id).delete_file(place.ufs_path)
-        log.info("Deleted %s, which was published for a file that does not exist.", place.ufs_path)
+def _as_result(found: FoundStatus | None) -> StepResult:
+    if found is None:
+        return StepResult()
+    return StepResult(found.fingerprint, length_bytes=found.length_bytes, is_hash_opaque=found.is_hash_opaque)

@@ -51,6 +51,7 @@ from pyalluxio.master.state.tx import (
     NEXT_SEQUENCE,
     OF_INODES,
     PATH_PROPERTIES,
+    PUBLICATIONS,
     REPLICATION_LIMITED,
     REVOKED_CERTIFICATES,
     SYNC_POINTS,
@@ -490,6 +491,14 @@ def _certificate_restored(tx: Tx, entry: e.CertificateRestoredEntry, effects: li
     tx.delete(REVOKED_CERTIFICATES, entry.serial)
 
 
+def _publication(tx: Tx, entry: e.PublicationEntry, effects: list[Effect]) -> None:
+    tx.put(PUBLICATIONS, (entry.file_id, entry.number), entry)
+
+
+def _publication_closed(tx: Tx, entry: e.PublicationClosedEntry, effects: list[Effect]) -> None:
+    tx.delete(PUBLICATIONS, (entry.file_id, entry.number))
+
+
 def _copy_job(tx: Tx, entry: e.CopyJobEntry, effects: list[Effect]) -> None:
     """Do nothing, like 2.9.6: copy jobs are not restored."""
 
@@ -586,6 +595,8 @@ _HANDLERS: dict[type, Callable[[Tx, Any, list[Effect]], None]] = {
     e.TokenRemovedEntry: _token_removed,
     e.CertificateRevokedEntry: _certificate_revoked,
     e.CertificateRestoredEntry: _certificate_restored,
+    e.PublicationEntry: _publication,
+    e.PublicationClosedEntry: _publication_closed,
     e.AsyncPersistRequestEntry: _async_persist_request,
     e.CompleteFileEntry: _complete_file,
     e.InodeLastModificationTimeEntry: _last_modification_time,

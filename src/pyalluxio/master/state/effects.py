@@ -34,13 +34,9 @@ class PersistFile(Struct, frozen=True):
 
 
 class DeleteGivenUp(Struct, frozen=True):
-    """A writer abandoned a file whose object the under storage could not delete: try again soon.
-
-    path  the file's former path; None if its inode still exists
-    """
+    """A writer abandoned a file whose object the under storage could not delete: try again soon."""
 
     inode_id: int
-    path: str | None = None
 
 
 class PinChanged(Struct, frozen=True):

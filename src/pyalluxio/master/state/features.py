@@ -44,6 +44,7 @@ class Feature(Enum):
     CREDENTIALS = (3, "tokens, and revoked certificates")
     # An older leader could not read such an intent.
     PERMISSION_OPTIONS = (4, "an interrupted call keeps the ACL of a replaced file, and its sticky bit and umask")
+    PUBLICATIONS = (4, "writes to an under storage are journaled until their outcome is settled")
 
     @property
     def level(self) -> int:

@@ -14,7 +14,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
-from pyalluxio.journal.entries import JobEntry, JobProgressEntry, LoadJobEntry, TokenEntry, UfsMode
+from pyalluxio.journal.entries import JobEntry, JobProgressEntry, LoadJobEntry, PublicationEntry, TokenEntry, UfsMode
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.mount_table import MountTable
 
@@ -40,6 +40,7 @@ TTL: Table[tuple[int, int], bool] = Table("ttl")  # (due time in ms, inode id)
 PINNED: Table[int, bool] = Table("pinned")  # file ids
 TO_BE_PERSISTED: Table[int, bool] = Table("to_be_persisted")
 PUBLISHING: Table[int, bool] = Table("publishing")  # file ids with a temporary path: may already have their final name
+PUBLICATIONS: Table[tuple[int, int], PublicationEntry] = Table("publications")  # open ones, by file id and number
 INTENTS: Table[tuple[int, int], bool] = Table("intents")  # (inode id, number): begun and not ended
 REPLICATION_LIMITED: Table[int, bool] = Table("replication_limited")
 OPERATIONS: Table[tuple[int, int], int] = Table("operations")  # operation id -> its slot in the ring
@@ -80,6 +81,7 @@ TABLES: tuple[Table[Any, Any], ...] = (
     JOB_FAILURES,
     TOKENS,
     REVOKED_CERTIFICATES,
+    PUBLICATIONS,
     META,
 )
 

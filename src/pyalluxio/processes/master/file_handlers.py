@@ -26,7 +26,7 @@ def file_handlers(master: Master) -> list[Handler]:
     """Return the handlers of `FileSystemMasterClientService`, `HoldService`, and in secure mode `GrantService`."""
     infos = InfoBytes(master.block_master.registry.shown)
     service = FileSystemMasterClientService(
-        master.file_system, master.metadata, infos, master.loads, master.jobs, master.is_readable, master.target_writes
+        master.file_system, master.metadata, infos, master.loads, master.jobs, master.are_readable, master.publications
     )
     handlers = handlers_of(file_service.SERVICE, service)
     if master.file_system.settings.is_secure:

@@ -150,7 +150,7 @@ def handlers(parts: Parts) -> list[Handler]:
         sees_all=lambda user: not is_secure or files.is_administrator(user),
     )
     workers = FileSystemMasterWorkerService(
-        master.file_system, master.persistence, master.pinned_files, master.target_writes
+        master.file_system, master.persistence, master.pinned_files, master.publications
     )
     jobs = JobMasterClientService(
         master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms, files.may_know

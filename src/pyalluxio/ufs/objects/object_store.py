@@ -362,6 +362,10 @@ class ObjectUfs(Ufs):
         await self._keep_parent(key)
         return True
 
+    async def delete_version(self, path: str, length_bytes: int, content_hash: str | None) -> None:
+        """Like `delete_object`, but another version stays."""
+        await self._objects.delete_unchanged([Stored(_writable(path), length_bytes, None, content_hash)])
+
     async def delete_object(self, path: str) -> None:
         """Delete the object with exactly this key, if there is one; its directory may vanish with it."""
         await self._objects.delete([_writable(path)])

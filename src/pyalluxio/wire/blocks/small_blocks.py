@@ -18,3 +18,5 @@ BATCH_BYTES_MAX = 2 << 20
 # A block that is fetched ahead waits in the worker's memory. For larger ones, the first byte's latency matters little.
 AHEAD_BLOCK_BYTES_MAX = 8 << 20
 AHEAD_HELD_S = 60.0
+# In the error of a worker that may not store a file, since the leader has allowed another one to.
+PUBLISHED_ELSEWHERE = "is being stored by another worker"

@@ -124,14 +124,16 @@ class WriteRequest(_message.Message):
     def __init__(self, command: _Optional[_Union[WriteRequestCommand, _Mapping]] = ..., chunk: _Optional[_Union[Chunk, _Mapping]] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
-    __slots__ = ("offset", "contentHash", "comparesChecksums")
+    __slots__ = ("offset", "contentHash", "comparesChecksums", "isCached")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     CONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     COMPARESCHECKSUMS_FIELD_NUMBER: _ClassVar[int]
+    ISCACHED_FIELD_NUMBER: _ClassVar[int]
     offset: int
     contentHash: str
     comparesChecksums: bool
-    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ..., comparesChecksums: _Optional[bool] = ...) -> None: ...
+    isCached: bool
+    def __init__(self, offset: _Optional[int] = ..., contentHash: _Optional[str] = ..., comparesChecksums: _Optional[bool] = ..., isCached: _Optional[bool] = ...) -> None: ...
 
 class AsyncCacheRequest(_message.Message):
     __slots__ = ("block_id", "source_host", "source_port", "open_ufs_block_options", "length")

@@ -206,10 +206,12 @@ class ExistsPResponse(_message.Message):
     def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePResponse(_message.Message):
-    __slots__ = ("tookXattr",)
+    __slots__ = ("tookXattr", "isRenamed")
     TOOKXATTR_FIELD_NUMBER: _ClassVar[int]
+    ISRENAMED_FIELD_NUMBER: _ClassVar[int]
     tookXattr: bool
-    def __init__(self, tookXattr: _Optional[bool] = ...) -> None: ...
+    isRenamed: bool
+    def __init__(self, tookXattr: _Optional[bool] = ..., isRenamed: _Optional[bool] = ...) -> None: ...
 
 class CompleteFilePOptions(_message.Message):
     __slots__ = ("ufsLength", "asyncPersistOptions", "commonOptions", "contentHash", "fileId", "xattr", "nextRename")
@@ -302,18 +304,20 @@ class CreateDirectoryPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CreateDirectoryPOptions, _Mapping]] = ...) -> None: ...
 
 class CreateFilePResponse(_message.Message):
-    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId")
+    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
     KNOWSFILEIDS_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
     ISDEFERRED_FIELD_NUMBER: _ClassVar[int]
     KNOWSIFFILEID_FIELD_NUMBER: _ClassVar[int]
+    PUBLISHESONCE_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
     knowsFileIds: bool
     onlyBlockId: int
     isDeferred: bool
     knowsIfFileId: bool
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ...) -> None: ...
+    publishesOnce: bool
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
     __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode")

@@ -15,7 +15,7 @@ BEGIN: Kind
 END: Kind
 
 class Step(_message.Message):
-    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal")
+    __slots__ = ("kind", "ufsPath", "fileId", "number", "length", "contentHash", "isTaken", "isPersisted", "targetUfsPath", "onlyNew", "ifFileId", "isRenewal", "digest", "overflowedUfsPath")
     KIND_FIELD_NUMBER: _ClassVar[int]
     UFSPATH_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
@@ -28,6 +28,8 @@ class Step(_message.Message):
     ONLYNEW_FIELD_NUMBER: _ClassVar[int]
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
     ISRENEWAL_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    OVERFLOWEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
     kind: Kind
     ufsPath: str
     fileId: int
@@ -40,20 +42,26 @@ class Step(_message.Message):
     onlyNew: bool
     ifFileId: int
     isRenewal: bool
-    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ...) -> None: ...
+    digest: str
+    overflowedUfsPath: str
+    def __init__(self, kind: _Optional[_Union[Kind, str]] = ..., ufsPath: _Optional[str] = ..., fileId: _Optional[int] = ..., number: _Optional[int] = ..., length: _Optional[int] = ..., contentHash: _Optional[str] = ..., isTaken: _Optional[bool] = ..., isPersisted: _Optional[bool] = ..., targetUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., isRenewal: _Optional[bool] = ..., digest: _Optional[str] = ..., overflowedUfsPath: _Optional[str] = ...) -> None: ...
 
 class Reply(_message.Message):
-    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets")
+    __slots__ = ("fileId", "unfinishedUfsPath", "onlyNew", "ifHash", "isFence", "knowsTargets", "isEndOptional", "isJournaled")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     UNFINISHEDUFSPATH_FIELD_NUMBER: _ClassVar[int]
     ONLYNEW_FIELD_NUMBER: _ClassVar[int]
     IFHASH_FIELD_NUMBER: _ClassVar[int]
     ISFENCE_FIELD_NUMBER: _ClassVar[int]
     KNOWSTARGETS_FIELD_NUMBER: _ClassVar[int]
+    ISENDOPTIONAL_FIELD_NUMBER: _ClassVar[int]
+    ISJOURNALED_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     unfinishedUfsPath: str
     onlyNew: bool
     ifHash: str
     isFence: bool
     knowsTargets: bool
-    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifHash: _Optional[str] = ..., isFence: _Optional[bool] = ..., knowsTargets: _Optional[bool] = ...) -> None: ...
+    isEndOptional: bool
+    isJournaled: bool
+    def __init__(self, fileId: _Optional[int] = ..., unfinishedUfsPath: _Optional[str] = ..., onlyNew: _Optional[bool] = ..., ifHash: _Optional[str] = ..., isFence: _Optional[bool] = ..., knowsTargets: _Optional[bool] = ..., isEndOptional: _Optional[bool] = ..., isJournaled: _Optional[bool] = ...) -> None: ...

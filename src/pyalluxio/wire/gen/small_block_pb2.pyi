@@ -32,14 +32,16 @@ class PutBlockResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class PutFileRequest(_message.Message):
-    __slots__ = ("command", "data", "crc32c")
+    __slots__ = ("command", "data", "crc32c", "block")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     CRC32C_FIELD_NUMBER: _ClassVar[int]
+    BLOCK_FIELD_NUMBER: _ClassVar[int]
     command: _block_worker_pb2.WriteRequestCommand
     data: bytes
     crc32c: int
-    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., data: _Optional[bytes] = ..., crc32c: _Optional[int] = ...) -> None: ...
+    block: PutBlockRequest
+    def __init__(self, command: _Optional[_Union[_block_worker_pb2.WriteRequestCommand, _Mapping]] = ..., data: _Optional[bytes] = ..., crc32c: _Optional[int] = ..., block: _Optional[_Union[PutBlockRequest, _Mapping]] = ...) -> None: ...
 
 class BlockRanges(_message.Message):
     __slots__ = ("blocks", "intoCache")

@@ -265,6 +265,8 @@ class Guard:
 
     async def _put_file(self, request: Any, identity: Identity) -> None:
         await self._check_object(request.command.create_ufs_file_options, identity)
+        if request.HasField("block"):
+            await self._put_block(request.block, identity)
 
     async def _link_block(self, request: Any, identity: Identity) -> None:
         await self._rights.require_all(identity, [Question(Kinds.WRITE_BLOCK, request.id), *_parts([request.sourceId])])

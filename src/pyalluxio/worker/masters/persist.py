@@ -34,6 +34,7 @@ from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import RetryPolicy, is_retryable
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes, fingerprint
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
@@ -231,11 +232,12 @@ class Persister:
         mount = await self._mounts.get(info.mountId)
         publication = Publication(self._ask_master, info.mountId, info.ufsPath, order.file_id, "")
         writer = await mount.ufs.create(info.ufsPath, _options_of(info))
+        digest = Digest(writer)
         try:
             async with aclosing(self._content(order, info, mount)) as parts:
                 async for part in parts:
-                    await writer.write(part)
-            async with publication.agreed(info.length, await writer.expected_hash()) as published:
+                    await digest.write(part)
+            async with publication.agreed(info.length, await writer.expected_hash(), digest) as published:
                 published.content_hash = await writer.close(condition=published.condition)
                 published.length_bytes = info.length
         except (ConditionFailed, NotFound) as error:

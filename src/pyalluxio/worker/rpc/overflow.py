@@ -4,22 +4,26 @@ It belongs to a file that is going to be persisted, and is stored in a folder of
 there through any worker. The master reads it when it persists the file, and then deletes it.
 
 Its name there is only its id, which other clusters before the same storage give out, too. So it never replaces a block.
+The leader journals it before it is stored, and its checksums go into a file beside it (`client/read/overflowed.py`).
 """
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Awaitable, Callable
 
 from pyalluxio.errors import AlreadyExists, InvalidArgument, NotFound, OutOfSpace
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import ABSENT, CreateOptions, UfsWriter
+from pyalluxio.ufs.digest import Digest, digest_of
+from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.ufs.ufs_mounts import Mount
 
 CommitInUfs = Callable[[BlockId, int], Awaitable[None]]
-_COMPARED_BYTES = 1 << 20
+# Gets the path, length and digest of an object; see `Publisher.announce_overflowed`.
+Announce = Callable[[str, int, Digest], Awaitable[bool]]
 
 
 def share_exceeded(block_id: BlockId) -> OutOfSpace:
@@ -39,6 +43,7 @@ class OverflowedBlock:
         metrics: WorkerMetrics,
         *,
         is_private: bool = False,
+        announce: Announce | None = None,
     ) -> None:
         """
         full_bytes  the block size of its file, if that is known
@@ -53,7 +58,9 @@ class OverflowedBlock:
         self._metrics = metrics
         self._writer: UfsWriter | None = None
         self._is_committed = False
-        self._checksum = 0
+        self._announce = announce
+        self._digest = Digest()
+        self._checksums = Checksums()
         self.position = 0
 
     async def open(self) -> None:
@@ -63,7 +70,8 @@ class OverflowedBlock:
         if self._writer is None:
             raise InvalidArgument(f"Block {self._block_id} is full: its file has blocks of {self.position} bytes.")
         await self._writer.write(data)
-        self._checksum = zlib.crc32(data, self._checksum)
+        await self._digest.write(data)
+        self._checksums.append(data)
         self.position += len(data)
         self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
         # Clients end the streams of all blocks when they close the file. Each upload would keep its memory until then.
@@ -75,6 +83,7 @@ class OverflowedBlock:
         if self._is_committed:
             return
         assert self._writer is not None, "a stream ends with its first error"
+        is_journaled = await self._announced(self._path, self.position, self._digest)
         try:
             await self._writer.close(condition=ABSENT)
         except AlreadyExists:
@@ -84,6 +93,8 @@ class OverflowedBlock:
                     "cluster that uses the same under storage. Write the file again."
                 ) from None
         self._writer = None
+        if is_journaled:  # other masters would never delete the checksums
+            await self._store_checksums()
         try:
             await self._commit(self._block_id, self.position)
         except NotFound:
@@ -92,18 +103,21 @@ class OverflowedBlock:
             raise
         self._is_committed = True
 
+    async def _announced(self, path: str, length_bytes: int, digest: Digest) -> bool:
+        return self._announce is not None and await self._announce(path, length_bytes, digest)
+
+    async def _store_checksums(self) -> None:
+        path, record, digest = self._path + CHECKSUMS_SUFFIX, self._checksums.record(), Digest()
+        await digest.write(record)
+        await self._announced(path, len(record), digest)
+        await self._mount.ufs.write(path, record, self._options)
+
     async def _is_stored(self) -> bool:
         """Return whether the path has these bytes, from a repeated call or from the worker of another copy."""
-        checksum = 0
         try:
-            async with await self._mount.ufs.open_reader(self._path) as reader:
-                if reader.file_bytes != self.position:
-                    return False
-                while data := await reader.read(_COMPARED_BYTES):
-                    checksum = zlib.crc32(data, checksum)
+            return (await digest_of(self._mount.ufs, self._path))[0] == str(self._digest)
         except NotFound:
             return False
-        return checksum == self._checksum
 
     async def discard(self) -> None:
         """Drop the block, unless it is stored."""

@@ -8,6 +8,7 @@ master knows the block.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
@@ -88,10 +89,13 @@ class WriteStreams:
 
     async def put_block(self, request: Any, call: Any) -> Any:
         """Write and commit a block that has arrived in one message."""
-        if not request.HasField("id") or not request.data:
+        await self._put_block(request, _intact_data(request, f"block {request.id}"))
+        return PutBlockResponse()
+
+    async def _put_block(self, request: Any, data: memoryview) -> None:
+        if not request.HasField("id") or not data:
             raise InvalidArgument("PutBlock needs the id of a block, and at least one byte.")
         check_block_id(request.id, "PutBlock")
-        data = _intact_data(request, f"block {request.id}")
         command = pb.WriteRequestCommand(
             id=request.id,
             tier=request.tier,
@@ -109,17 +113,32 @@ class WriteStreams:
         finally:
             self._metrics.active_writes -= 1
             await target.discard()
-        return PutBlockResponse()
 
     async def put_file(self, request: Any, call: Any) -> Any:
-        """Write and publish a file of the under storage that has arrived in one message."""
+        """Write and publish a file of the under storage that has arrived in one message, and cache it meanwhile."""
         if request.command.type != pb.UFS_FILE:
             raise InvalidArgument("PutFile needs the command of a file in the under storage; use PutBlock for a block.")
         data = _intact_data(request, request.command.create_ufs_file_options.ufs_path)
         async with self.opened(request.command) as target:
             await target.write(data)
             self.count_received(target.position)
-            return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+            if not request.HasField("block"):
+                return pb.WriteResponse(offset=target.position, contentHash=await target.commit())
+            assert isinstance(target, UfsFile)
+            caching = asyncio.create_task(self._cache(request.block, data))
+            try:
+                content_hash = await target.commit(is_completed_at_once=True)
+                return pb.WriteResponse(offset=target.position, contentHash=content_hash, isCached=await caching)
+            finally:
+                caching.cancel()
+
+    async def _cache(self, block: Any, data: memoryview) -> bool:
+        try:
+            await self._put_block(block, data)
+        except AlluxioError as error:
+            log.debug("Block %d of a file that is written through is not cached here: %s", block.id, error)
+            return False
+        return True
 
     async def link_block(self, request: Any, call: Any) -> Any:
         """Commit a block with the content of another one."""
@@ -209,8 +228,16 @@ class WriteStreams:
         else:
             return None
         mount, full_bytes = await self._mounts.get(mount_id), None if info is None else info.blockSizeBytes
+        publisher, file_id = self._publisher, file_id_of_block(block_id)
+        announce = None if publisher is None else partial(publisher.announce_overflowed, mount_id, file_id)
         return OverflowedBlock(
-            mount, block_id, full_bytes, self._commit_in_ufs, self._metrics, is_private=self._blocks.files.is_private
+            mount,
+            block_id,
+            full_bytes,
+            self._commit_in_ufs,
+            self._metrics,
+            is_private=self._blocks.files.is_private,
+            announce=announce,
         )
 
 

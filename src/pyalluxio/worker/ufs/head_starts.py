@@ -16,6 +16,7 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist, FailedPrecondition
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.wire.gen.block_link_pb2 import HeadStartResponse
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -70,6 +71,7 @@ class _HeadStart:
         self.begun = 0  # the number of the latest part that was begun
         self.block_ids: list[int] = []  # written
         self.position = 0
+        self.digest = Digest() if mount.ufs.is_object_store else None
         self.writer: UfsWriter | None = None
         self.is_resting = True  # it has nothing to write
         self.has_ended = False
@@ -159,7 +161,7 @@ class HeadStarts:
             found.writer = None
             is_taken = False
             try:
-                is_taken = await file.continue_from(writer, found.mount, found.path, found.position)
+                is_taken = await file.continue_from(writer, found.mount, found.path, found.position, found.digest)
             finally:
                 if not is_taken:
                     await _abort(writer, found.path)
@@ -232,6 +234,8 @@ class HeadStarts:
         async def write(data: memoryview) -> None:
             assert start.writer is not None
             await start.writer.write(data)
+            if start.digest is not None:
+                await start.digest.write(data)
             start.position += len(data)
             self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), start.mount.uri)
 

@@ -17,8 +17,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from pyalluxio.errors import AlluxioError, AlreadyExists, UfsError
+from pyalluxio.errors import AlluxioError, AlreadyExists
+from pyalluxio.retry import now_s
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, UfsWriter
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen import publication_pb2
 from pyalluxio.worker.ufs.ufs_mounts import Mount
@@ -57,6 +59,7 @@ class Publication:
     """One file that is being written.
 
     stored_path  the path that gets its content: its own, or that of its target
+    is_completed_at_once  its client sends CompleteFile next, which may then report the object in place of END
     """
 
     def __init__(
@@ -69,6 +72,7 @@ class Publication:
         target: Target | None = None,
     ) -> None:
         self.stored_path = ufs_path if target is None else target.ufs_path
+        self.is_completed_at_once = False
         self._target = target
         self.unfinished_path = unfinished_path
         self._ask_master = ask_master
@@ -78,18 +82,28 @@ class Publication:
         self._number = random.getrandbits(NUMBER_BITS)
 
     @asynccontextmanager
-    async def agreed(self, length_bytes: int, expected_hash: str | None) -> AsyncIterator[Published]:
-        """Keep the path locked while the caller publishes a file of this length and hash, and fills in the result.
+    async def agreed(
+        self, length_bytes: int, expected_hash: str | None, digest: Digest | None
+    ) -> AsyncIterator[Published]:
+        """Keep the path locked while the caller publishes a file with this content, and fills in the result.
 
         If the caller raises AlreadyExists, the master is informed that another file is stored there.
 
         Raises:   NotFound: the file is no longer at its path, and the published one was deleted again.
         """
-        begin = partial(self._step, publication_pb2.BEGIN, length=length_bytes, contentHash=expected_hash)
+        begin = partial(
+            self._step,
+            publication_pb2.BEGIN,
+            length=length_bytes,
+            contentHash=expected_hash,
+            digest=None if digest is None else str(digest),
+        )
         renewing = asyncio.create_task(self._renew(partial(begin, isRenewal=True)), name="renew-publication")
         published = Published()
         try:
-            published.condition, published.is_fence = _condition_of(await begin())
+            begun = await begin()
+            published.condition, published.is_fence = _condition_of(begun)
+            granted_s = now_s()
             yield published
         except BaseException as error:
             renewing.cancel()
@@ -97,13 +111,17 @@ class Publication:
                 await self._end(published, isTaken=isinstance(error, AlreadyExists))
             raise
         renewing.cancel()
-        await self._end(published)
+        # After a pause the lease may be over, and the client may have given up.
+        is_optional = begun is not None and begun.isEndOptional and now_s() - granted_s < RENEW_S
+        if not (self.is_completed_at_once and is_optional):
+            await self._end(published)
 
     async def close(self, writer: UfsWriter, published: Published) -> str | None:
         """Publish the file within `agreed`; return its content hash.
 
         A fence fails if another program has changed the path, or if the lease has ended and another writer of the
-        cluster has. In the second case the master answers a new BEGIN with another condition, or refuses it.
+        cluster has. The master answers a new BEGIN with another condition, or refuses it. If that does not help, the
+        file is stored without a fence.
         """
         condition, is_fence = published.condition, published.is_fence
         for _ in range(FENCES_MAX):
@@ -115,8 +133,8 @@ class Publication:
             failed = condition
             condition, is_fence = _condition_of(await self._step(publication_pb2.BEGIN))
             if is_fence and condition == failed:
-                return await writer.close()
-        raise UfsError(f"{self.stored_path} was not stored: other writers kept replacing it. Try again.")
+                break
+        return await writer.close(condition=None if is_fence else condition)
 
     async def _end(self, published: Published, **more: Any) -> None:
         await self._step(publication_pb2.END, length=published.length_bytes, contentHash=published.content_hash, **more)
@@ -172,6 +190,21 @@ class Publisher:
         """Return a path for content that has no file yet; the leader removes what is left there after the inode."""
         found = await _send(self._ask_master, mount_id, publication_pb2.Step(kind=publication_pb2.ASK, fileId=inode_id))
         return "" if found is None else str(found.unfinishedUfsPath)
+
+    async def announce_overflowed(
+        self, mount_id: int, file_id: int, path: str, length_bytes: int, digest: Digest
+    ) -> bool:
+        """Announce an object of an overflowed block; return whether any leader will delete it after its use."""
+        step = publication_pb2.Step(
+            kind=publication_pb2.ASK,
+            fileId=file_id,
+            number=random.getrandbits(NUMBER_BITS),
+            overflowedUfsPath=path,
+            length=length_bytes,
+            digest=str(digest),
+        )
+        found = await _send(self._ask_master, mount_id, step)
+        return found is not None and bool(found.isJournaled)
 
 
 def target_of(options: Any, mount: Mount) -> Target | None:

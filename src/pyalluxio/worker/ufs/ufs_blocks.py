@@ -10,6 +10,7 @@ from collections.abc import Awaitable
 from types import TracebackType
 from typing import TypeVar
 
+from pyalluxio.client.read.overflowed import open_verified
 from pyalluxio.errors import BlockDoesNotExist, InvalidArgument, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.ufs import UfsReader
@@ -60,7 +61,8 @@ class UfsBlocks:
         if ufs_path and mount.ufs.is_object_store and not content_hash:
             self._files.ask_ahead(file_id_of_block(block_id), path)
         try:
-            source = await mount.ufs.open_reader(path, offset_in_file, length)
+            verified = None if ufs_path else await open_verified(mount.ufs, path, offset_in_file, length)
+            source = verified or await mount.ufs.open_reader(path, offset_in_file, length)
         except UfsFileDoesNotExist as error:
             if ufs_path:
                 # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.

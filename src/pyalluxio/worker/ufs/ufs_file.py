@@ -7,6 +7,7 @@ from typing import Any
 
 from pyalluxio.errors import AlreadyExists
 from pyalluxio.ufs import CreateOptions, UfsWriter
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_source import BlockSource
 from pyalluxio.worker.metrics import WorkerMetrics
@@ -34,6 +35,7 @@ class UfsFile:
         self._source = source
         self._metrics = metrics
         self._writer: UfsWriter | None = None
+        self._digest = Digest() if mount.ufs.is_object_store else None
         self.position = 0
         self.length_bytes: int | None = None  # of the whole file, if that is known before its first byte
         self.part_bytes: int | None = None  # of the client's upload, if the file is made of one
@@ -46,6 +48,8 @@ class UfsFile:
         if self._writer is None:
             self._writer = await self._create()
         await self._writer.write(data)
+        if self._digest is not None:
+            await self._digest.write(data)
         self.position += len(data)
         self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
 
@@ -72,7 +76,9 @@ class UfsFile:
             xattr=dict(options.xattr),
         )
 
-    async def continue_from(self, writer: UfsWriter, mount: Mount, path: str, position: int) -> bool:
+    async def continue_from(
+        self, writer: UfsWriter, mount: Mount, path: str, position: int, digest: Digest | None
+    ) -> bool:
         """Take over a writer for `path` that has the first bytes of this file; return whether that is possible."""
         if mount is not self._mount:
             return False
@@ -80,7 +86,7 @@ class UfsFile:
         is_ready = mount.ufs.is_object_store and is_same_path(path, self._path)
         if not (is_ready or await writer.redirect(self._path, self._wanted())):
             return False
-        self._writer, self.position = writer, position
+        self._writer, self.position, self._digest = writer, position, digest
         return True
 
     async def flush(self) -> None:
@@ -91,13 +97,16 @@ class UfsFile:
         if self._writer is None:
             self._writer = await self._create()
 
-    async def commit(self) -> str | None:
+    async def commit(self, *, is_completed_at_once: bool = False) -> str | None:
+        """Publish the file; see `Publication.is_completed_at_once`."""
         if self._writer is None:
             self._writer = await self._create()
         if self._publication is None:
             content_hash = await self._publish()
         else:
-            async with self._publication.agreed(self.position, await self._writer.expected_hash()) as published:
+            self._publication.is_completed_at_once = is_completed_at_once
+            expected_hash = await self._writer.expected_hash()
+            async with self._publication.agreed(self.position, expected_hash, self._digest) as published:
                 publishing = asyncio.ensure_future(self._publish_agreed(published))
                 try:
                     await asyncio.shield(publishing)

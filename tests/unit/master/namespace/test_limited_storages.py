@@ -7,7 +7,8 @@ import asyncio
 import pytest
 
 from pyalluxio.errors import NotLeader
-from pyalluxio.master.persist.publications import Place, content_at, delete_published
+from pyalluxio.journal.entries import PublicationEntry
+from pyalluxio.master.ops.publication_state import Kind, Publication
 from pyalluxio.ufs.limits import REQUESTS_KEY
 from tests.support.master.master_harness import Disk
 from tests.support.waiting import until
@@ -22,10 +23,15 @@ async def test_a_former_leader_does_not_send_what_has_waited_for_a_limit(change:
     async with disk.master() as cluster:
         info = await cluster.through_file("/f", b"12345")
         master = cluster.master.file_system
-        place = Place(file_id=info.fileId, mount_id=info.mountId, ufs_path=info.ufsPath)
-        content = await content_at(master, place)
+        stored = await disk.ufs.status("/data/f")
+        assert stored is not None
+        orphan = Publication(
+            PublicationEntry(info.fileId, 7, Kind.IN_PLACE, info.mountId, "/f", 5, stored.content_hash or "")
+        )
+        if change == "clean up":
+            await cluster.delete("/f", alluxioOnly=True)
+            master.published.add(orphan)
         throttle = master.under_storages.throttles(info.mountId).requests
-        assert content is not None
         assert throttle is not None
         take, waits = throttle.take, []
 
@@ -38,7 +44,7 @@ async def test_a_former_leader_does_not_send_what_has_waited_for_a_limit(change:
 
         throttle.take = take_slowly  # type: ignore[method-assign]
         if change == "clean up":
-            call = asyncio.ensure_future(delete_published(master, place, content, master.pipeline.fence()))
+            call = asyncio.ensure_future(cluster.master.reconciler.look(orphan))
         else:
             call = asyncio.ensure_future(cluster.delete("/f") if change == "delete" else cluster.rename("/f", "/g"))
         await until(call.done)

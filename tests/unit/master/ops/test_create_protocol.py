@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from pyalluxio.master.persist import leases
+from pyalluxio.master.persist import publications
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.block_master_pb2 import CommitBlockPRequest
 from tests.support.master.master_harness import CACHE_THROUGH, Disk, Harness
@@ -132,7 +132,7 @@ async def test_an_object_that_no_worker_reports_is_deleted_with_its_file(
         await put.begin(cluster)
         await publish(cluster, put.info)
         if worker == "dies":
-            monkeypatch.setattr(leases, "SILENT_S", 0.01)
+            monkeypatch.setattr(publications, "SILENT_S", 0.01)
         await (put.begin if worker == "dies" else put.end)(cluster)
         await put.give_up(cluster)
         assert await complete_files(cluster) == {}
@@ -168,9 +168,11 @@ def md5_of(data: bytes) -> str:
 
 @pytest.mark.usefixtures("md5_hashes")
 @pytest.mark.parametrize("stored", ["ours", "theirs", "an equal older one"])
-async def test_an_announced_object_is_known_after_worker_and_leader_died_together(stored: str) -> None:
+@pytest.mark.parametrize("level", [3, 4])
+async def test_an_announced_object_is_known_after_worker_and_leader_died_together(stored: str, level: int) -> None:
     """Their host lost power. Deleting the incomplete file made its object appear, without its attributes."""
     disk = Disk()
+    disk.feature_level = level
     async with disk.master() as cluster:
         put = await Put.cached(cluster)
         if stored == "an equal older one":
@@ -216,14 +218,15 @@ async def test_an_object_is_deleted_with_its_file_despite_a_wrong_prediction(
         assert "/data/d/f" not in disk.ufs.paths()
 
 
-@pytest.mark.parametrize("length_bytes", [len(DATA), 0, 25, None], ids=["one block", "empty", "blocks", "stream"])
-async def test_only_a_file_of_known_length_waits_for_the_look_at_its_path(length_bytes: int | None) -> None:
-    """An object that overtakes the look counts as an older one; but a small stream must not take a request longer."""
+@pytest.mark.parametrize("is_bucket", [False, True])
+async def test_only_a_file_in_a_folder_waits_for_a_look_at_its_path(is_bucket: bool) -> None:
+    """An object that overtakes the look counts as an older one. In a bucket, a condition saves the look."""
     disk = Disk()
     async with disk.master() as cluster:
-        put = await Put.cached(cluster, lengthBytes=length_bytes)
+        put = await Put.cached(cluster)
+        disk.ufs.is_object_store = is_bucket
         disk.ufs.waiting["status"] = answered = asyncio.Event()
-        if length_bytes is not None:
+        if not is_bucket:
             beginning = await is_waiting(put.begin(cluster))
             answered.set()
             await beginning

@@ -235,9 +235,10 @@ async def test_another_programs_file_is_kept() -> None:
     disk.check()
 
 
-@pytest.mark.parametrize("later_ms", [-1000, 1000], ids=["before the write", "after the write"])
+@pytest.mark.parametrize("skew_ms", [-3_600_000, 3_600_000], ids=["slow clock", "fast clock"])
+@pytest.mark.parametrize("age_ms", [30_000, 0], ids=["before the write", "after the write"])
 async def test_a_late_answer_of_the_storage_replaces_no_later_version(
-    later_ms: int, monkeypatch: pytest.MonkeyPatch
+    age_ms: int, skew_ms: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The storage is asked what an overwrite replaces, and answers only after another program has stored its own."""
     disk = Disk()
@@ -247,9 +248,9 @@ async def test_a_late_answer_of_the_storage_replaces_no_later_version(
         await cluster.heartbeat(worker)
         disk.ufs.waiting["status"] = answers = asyncio.Event()
         file_id = await replace_again(cluster, worker)
-        monkeypatch.setattr(disk.ufs, "_now_ms", lambda: cluster.clock.ms + later_ms)
+        monkeypatch.setattr(disk.ufs, "_now_ms", lambda: cluster.clock.ms + skew_ms - age_ms)
         await disk.ufs.put(STORED, b"theirs")
+        monkeypatch.setattr(disk.ufs, "_now_ms", lambda: cluster.clock.ms + skew_ms)
         answers.set()
-        await settle()
         await publish(cluster, worker, file_id)
-        assert await disk.ufs.read(STORED, 0, 99) == (b"theirs" if later_ms > 0 else NEW)
+        assert await disk.ufs.read(STORED, 0, 99) == (NEW if age_ms else b"theirs")

@@ -9,7 +9,7 @@ import pytest
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.master.periodic import TTL_ATTEMPTS_MAX
-from pyalluxio.master.persist import given_up_files
+from pyalluxio.master.persist import given_up_files, reconciler
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -26,6 +26,7 @@ STORED = ["/data", "/data/d", "/data/d/f"]
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(given_up_files, "RETRIES", RetryPolicy.endless(1, 10))
+    monkeypatch.setattr(reconciler, "PAUSES_S", (0.01, 0.01, 0.01))
 
 
 async def give_up(cluster: Harness, info: Any, **options: Any) -> None:
@@ -113,7 +114,8 @@ async def given_up_at_its_path(cluster: Harness) -> None:
     assert await is_gone(cluster, "/d/f")
 
 
-async def test_the_next_attempt_may_replace_what_is_left() -> None:
+@pytest.mark.parametrize("is_replaced", [False, True])
+async def test_the_next_attempt_may_replace_what_is_left(is_replaced: bool) -> None:
     """It is not another program's file, although the storage has it."""
     disk = Disk()
     async with disk.master() as cluster:
@@ -122,9 +124,9 @@ async def test_the_next_attempt_may_replace_what_is_left() -> None:
         disk.ufs.break_down("delete_file")
         info = await cluster.create("/d/f", write_type=THROUGH)
         assert disk.ufs.paths() == STORED
-        assert not (await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=8)).onlyNew
-        await disk.ufs.put("/data/d/f", b"theirs")
-        assert (await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=8)).onlyNew
+        if is_replaced:
+            await disk.ufs.put("/data/d/f", b"theirs")
+        assert (await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=8)).onlyNew is is_replaced
 
 
 async def test_one_that_replaced_nothing_leaves_nothing_either() -> None:
@@ -171,7 +173,8 @@ async def test_what_others_have_put_at_its_path_stays(fate: str, monkeypatch: py
         else:
             await publish(cluster, await cluster.create("/d/f", write_type=THROUGH))
         disk.ufs.failing.clear()
-        await until(lambda: not len(cluster.master.given_up_files))
+        for publication in list(cluster.master.file_system.published.open.values()):
+            await cluster.master.reconciler.look(publication)
         assert disk.ufs.paths() == STORED
     disk.check()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist
-from pyalluxio.master.persist import leases
+from pyalluxio.master.persist import publications
 from tests.support.master.master_harness import CACHE_THROUGH, Disk
 from tests.support.master.publishing import ASK, BEGIN, DATA, END, is_waiting, publish, step
 
@@ -72,7 +72,7 @@ async def test_the_file_of_another_program_stays_when_the_refused_one_is_deleted
 
 async def test_a_worker_that_dies_frees_the_path(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its host lost power meanwhile; no other call could use the path again."""
-    monkeypatch.setattr(leases, "SILENT_S", 0.01)
+    monkeypatch.setattr(publications, "SILENT_S", 0.01)
     async with Disk().master() as cluster:
         info = await cluster.create("/d/f", write_type=CACHE_THROUGH)
         await step(cluster, BEGIN, info.ufsPath, fileId=info.fileId, number=7)

@@ -8,7 +8,7 @@ import pytest
 
 from pyalluxio.errors import AlreadyExists, FileDoesNotExist, InvalidArgument
 from pyalluxio.master.ops import live_writers
-from pyalluxio.master.persist import leases
+from pyalluxio.master.persist import publications
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import CACHE_THROUGH, Disk, Harness, _operation, eventually
@@ -99,7 +99,7 @@ async def test_the_object_of_a_dead_worker_is_noticed(monkeypatch: pytest.Monkey
         info = await hidden(cluster)
         await store(cluster)
         if end == "the lease ends":
-            monkeypatch.setattr(leases, "SILENT_S", 0.01)
+            monkeypatch.setattr(publications, "SILENT_S", 0.01)
         await send(cluster, BEGIN, info)
         if end == "the lease ends":
             await eventually(lambda: length_here(cluster), len(NEW))

@@ -3,28 +3,38 @@
 The namespace may not know that version: its directory was never listed, or another program has replaced it. Without a
 record of it, the new file would count as its rival and never be persisted, and the old one would reappear when the new
 one is deleted. The storage is asked in the background, so that files can be written while it does not answer.
-A late answer may show a version that another program has stored after the write. That one is a rival, and stays.
+Until it has answered, the new file is neither persisted nor declared a conflict (`PublishedFiles.lookups`).
+
+An answer that comes after the write may show a version that another program has stored after it, too. That one is a
+rival, and stays. Only the storage's own clock can tell: it is read from an empty file that the leader stores. In doubt,
+both versions are kept.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import math
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
+from contextlib import suppress
+from functools import partial
 
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import older_version
+from pyalluxio.master.ops import older_version, write_through
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.path import is_temporary
+from pyalluxio.retry import now_s
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 
 log = logging.getLogger(__name__)
 
 # Files that are being written. Others are persisted only if nothing unknown is at their path.
 FILES_MAX = 1000
+CLOCK_VALID_S = 60.0
+# The file that shows the time is named like the content of a file with this id, so a leftover is removed like one.
+_NO_FILE_ID = 1 << 62
 
 _Answer = asyncio.Future[FoundStatus | None]
 
@@ -38,6 +48,8 @@ class OverwrittenFiles:
         # By the id of the new file: the fingerprint of the stored one as the namespace knew it, "" if there is none,
         # and the file that the storage has.
         self._stored: OrderedDict[int, tuple[str, _Answer]] = OrderedDict()
+        self._clocks: dict[int, tuple[float, int]] = {}  # by mount id: at this monotonic time, at least this time there
+        self._reading_clock: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def look(self, path: str, file_id: int) -> None:
         """Ask the storage for the file that a new one is to replace."""
@@ -71,18 +83,46 @@ class OverwrittenFiles:
         known, stored = self._stored.pop(inode.id)
         if stored.done() and ((found := stored.result()) is None or found.fingerprint == known):
             return
-        until_ms = math.inf if stored.done() else self._master.clock.now_ms()
-        self._master.run_in_background(self._record(path, inode.id, known, stored, until_ms), f"overwritten-{inode.id}")
+        written_s, lookups = None if stored.done() else now_s(), self._master.published.lookups
+        recording = self._record(path, inode.id, known, stored, written_s)
+        lookups[path] = self._master.run_in_background(recording, f"overwritten-{inode.id}")
+        lookups[path].add_done_callback(lambda task: lookups.get(path) is task and lookups.pop(path))
 
-    async def _record(self, path: str, file_id: int, known: str, stored: _Answer, until_ms: float) -> None:
-        """Record the stored version, unless it was modified after `until_ms`."""
+    async def _record(self, path: str, file_id: int, known: str, stored: _Answer, written_s: float | None) -> None:
+        """Record the stored version. `written_s` is when the new file was complete, if that was before the answer."""
         found = await stored
-        if found is None or not found.fingerprint or (found.last_modified_ms or 0) > until_ms:
+        if found is None or not found.fingerprint or older_version.is_same(found.fingerprint, known):
             return
-        fingerprint = found.fingerprint
+        record = partial(older_version.found, path=path, file_id=file_id, known=known, fingerprint=found.fingerprint)
         try:
-            await self._master.write(
-                None, lambda context: older_version.found(context, path, file_id, known, fingerprint), (path,)
-            )
+            if written_s is None or await self._was_stored_before(path, found.last_modified_ms, written_s):
+                await self._master.write(None, record, (path,))
         except AlluxioError as error:
-            log.warning("%s may not be persisted, since its under storage has an older version: %s", path, error)
+            log.warning("%s may become a conflict, since its under storage has an unknown version: %s", path, error)
+
+    async def _was_stored_before(self, path: str, modified_ms: int | None, written_s: float) -> bool:
+        if modified_ms is None:
+            return False
+        with self._master.view() as context:
+            mount_id = context.mounts.mount_of(path).mount_id
+            write_through.check_writable(context, mount_id)
+            probe = write_through.unfinished_path(context, mount_id, _NO_FILE_ID)
+        async with self._reading_clock[mount_id]:
+            if mount_id not in self._clocks or now_s() - self._clocks[mount_id][0] > CLOCK_VALID_S:
+                health, read = self._master.under_storages.health(mount_id), partial(self._read_clock, mount_id, probe)
+                self._clocks[mount_id] = await health.ask(read, f"{probe} cannot be written")
+        read_s, there_ms = self._clocks[mount_id]
+        rounded_ms = 10 if modified_ms % 1000 else 1000  # buckets have whole seconds, and file systems ticks
+        return modified_ms + rounded_ms <= there_ms + (written_s - read_s) * 1000
+
+    async def _read_clock(self, mount_id: int, probe: str) -> tuple[float, int]:
+        ufs = self._master.under_storages.of_mount(mount_id)
+        writer = await ufs.create(probe)
+        try:
+            await writer.close()
+        finally:
+            await writer.abort()
+        stored_s, status = now_s(), await ufs.status(probe)
+        with suppress(AlluxioError):
+            await (ufs.delete_object(probe) if isinstance(ufs, ObjectUfs) else ufs.delete_file(probe))
+        return stored_s, 0 if status is None else status.last_modified_ms or 0

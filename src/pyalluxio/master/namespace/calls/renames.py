@@ -24,6 +24,7 @@ async def rename(
     Raises:   what the operation raises.
     """
     wanted = wanted or Wanted()
+    await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):

@@ -1,106 +1,95 @@
-"""The objects of the latest files that were written through, so that those of abandoned files are recognized.
+"""The leader's open publications by their paths, for all that reads or changes an under storage.
 
-They are kept in memory, also after their file was deleted. Those that an earlier leader knew are in the inodes.
+The key of an open publication may have an object that no file records yet. A sync would load it as another program's,
+and a rename would take it along. So both let the reconciler settle such a path first, under their own lock.
 """
 
 from __future__ import annotations
 
-import math
+import asyncio
 from collections import OrderedDict
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Iterable
+from typing import Protocol
 
-from msgspec import Struct
+from pyalluxio.master.commit.path_locks import PathLock
+from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.publication_state import Content, Kind, Publication, State
+from pyalluxio.path import has_prefix
 
-FILES_MAX = 10_000
-FREE_FOR_S = 10.0
-
-K = TypeVar("K")
-V = TypeVar("V")
+OVERWRITING_MAX = 10_000
 
 
-class Content(Struct, frozen=True):
-    """An object as its worker reported it, and as the under storage describes it."""
+class Settler(Protocol):
+    """What the layers below `persist/reconciler.py` use of it."""
 
-    length_bytes: int
-    content_hash: str
+    async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None: ...
+
+    async def settle_all(self, lock: PathLock) -> bool: ...
+
+    async def drop_all(self, lock: PathLock) -> None: ...
 
 
 class PublishedFiles:
-    """The contents of the latest files, by file id.
+    """The open publications, oldest first, and the new files that may replace any object.
 
-    It also knows which files may replace the object at their path: those created with `overwrite`, and those that
-    follow an abandoned one whose object could not be deleted.
+    lookups  by path: an overwrite is complete, and the storage has yet to say which version it has replaced
     """
+
+    reconciler: Settler
 
     def __init__(self, recorded: Callable[[int], tuple[int, str] | None]) -> None:
         """recorded  returns length and hash from the inode with this id"""
         self._recorded = recorded
-        self._contents: OrderedDict[int, Content] = OrderedDict()
-        self._overwriting: OrderedDict[int, bool] = OrderedDict()  # whether its writer announced its length
-        self._remains: OrderedDict[str, Content] = OrderedDict()  # by path
-        self._free_s: OrderedDict[int, float] = OrderedDict()  # when the storage was known to lack its path
-        self._reported: OrderedDict[int, Content] = OrderedDict()  # without those that are only announced
-        self._refused: OrderedDict[int, bool] = OrderedDict()
-        # By path and file id, the objects that attempts to persist may have stored; `direct_publications` bounds them.
-        self.doubted: dict[str, dict[int, Content]] = {}
+        self.open: dict[tuple[int, int], Publication] = {}
+        self.lookups: dict[str, asyncio.Task[None]] = {}
+        self._by_path: dict[str, list[Publication]] = {}
+        self._overwriting: OrderedDict[int, None] = OrderedDict()
 
-    def overwrite(self, file_id: int, *, has_length: bool = False) -> None:
+    def add(self, publication: Publication) -> None:
+        if (earlier := self.open.get(publication.key)) is not None:
+            self.remove(earlier)
+        self.open[publication.key] = publication
+        self._by_path.setdefault(publication.entry.path, []).append(publication)
+
+    def remove(self, publication: Publication) -> None:
+        if self.open.get(publication.key) is publication:
+            del self.open[publication.key]
+            self._by_path[publication.entry.path].remove(publication)
+            if not self._by_path[publication.entry.path]:
+                del self._by_path[publication.entry.path]
+
+    def clear(self) -> None:
+        self.open.clear()
+        self._by_path.clear()
+
+    def at(self, path: str, file_id: int | None = None) -> list[Publication]:
+        """Return the publications at a path, or only those of one file."""
+        return [each for each in self._by_path.get(path, ()) if file_id in (None, each.entry.file_id)]
+
+    def below(self, tops: Iterable[str]) -> list[Publication]:
+        """Return the publications of files at and below some paths."""
+        found = dict.fromkeys(path for top in tops for path in self._by_path if has_prefix(path, top))
+        return [each for path in found for each in self._by_path[path] if each.entry.kind != Kind.OVERFLOWED]
+
+    async def settled(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
+        """Return the storage's status of a locked path, after the publications there have acted on it."""
+        return await self.reconciler.settle(path, found, lock) if path in self._by_path else found
+
+    def own_at(self, path: str, file_id: int) -> list[Content]:
+        """Return the objects that are known to be stored for an incomplete file."""
+        stored = [each.content for each in self.at(path, file_id) if each.state is State.STORED]
+        return stored if (recorded := self._recorded(file_id)) is None else [*stored, Content(*recorded)]
+
+    def overwrite(self, file_id: int) -> None:
         """Let a new file replace any object at its path."""
-        _put(self._overwriting, file_id, has_length)
+        self._overwriting[file_id] = None
+        if len(self._overwriting) > OVERWRITING_MAX:
+            self._overwriting.popitem(last=False)
 
     def is_overwriting(self, file_id: int) -> bool:
         return file_id in self._overwriting
 
-    def has_length(self, file_id: int) -> bool:
-        """Return whether a file that may overwrite was created with its length."""
-        return self._overwriting.get(file_id, False)
-
-    def found_free(self, file_id: int, now_s: float) -> None:
-        """Remember that a new file's path was just found to be free in the storage."""
-        _put(self._free_s, file_id, now_s)
-
-    def was_free(self, file_id: int, now_s: float) -> bool:
-        """Return whether that was so recent that another look would be a waste."""
-        return now_s < self._free_s.get(file_id, -math.inf) + FREE_FOR_S
-
-    def refuse(self, file_id: int) -> None:
-        """Remember that the storage has another program's object at the path of a file."""
-        _put(self._refused, file_id, value=True)
-
-    def is_refused(self, file_id: int) -> bool:
-        return file_id in self._refused
-
-    def is_reported(self, file_id: int, content: Content) -> bool:
-        """Return whether a worker has reported that it stored this content for a file."""
-        return self._reported.get(file_id) == content
-
-    def report(self, file_id: int, content: Content) -> None:
-        _put(self._reported, file_id, content)
-
-    def leave(self, path: str, content: Content) -> None:
-        """Remember the object that an abandoned file has left at its path."""
-        _put(self._remains, path, content)
-
-    def own_at(self, path: str, file_id: int) -> tuple[Content, ...]:
-        """Return the content that a file may replace at its path, because this cluster wrote it."""
-        recorded = self._recorded(file_id)
-        found = (self._contents.get(file_id), self._remains.get(path), Content(*recorded) if recorded else None)
-        return (*(content for content in found if content is not None), *self.doubted_at(path))
-
-    def doubted_at(self, path: str) -> tuple[Content, ...]:
-        """Return the objects that may be at a path although no file records them; they must not be loaded."""
-        return tuple(content for content in self.doubted.get(path, {}).values() if content.content_hash)
-
-    def add(self, file_id: int, content: Content) -> None:
-        _put(self._contents, file_id, content)
-
-    def take(self, file_id: int) -> Content | None:
-        """Return the stored content of a file, and forget it; None if unknown."""
-        return self._contents.pop(file_id, None)
-
-
-def _put(latest: OrderedDict[K, V], key: K, value: V) -> None:
-    latest[key] = value
-    if len(latest) > FILES_MAX:
-        latest.popitem(last=False)
+    async def until_looked_up(self, top: str) -> None:
+        """Wait for the `lookups` at and below a path. They end within seconds if the storage is away."""
+        if tasks := [task for path, task in self.lookups.items() if has_prefix(path, top)]:
+            await asyncio.wait(tasks)

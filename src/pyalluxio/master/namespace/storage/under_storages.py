@@ -29,11 +29,12 @@ from pyalluxio.errors import (
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
-from pyalluxio.master.namespace.storage.published_files import Content, PublishedFiles
+from pyalluxio.master.namespace.storage.published_files import PublishedFiles
 from pyalluxio.master.namespace.storage.storage_health import WAIT_KEY, StorageHealth
 from pyalluxio.master.namespace.storage.storage_throttles import StorageThrottles
 from pyalluxio.master.ops import hidden_files, older_version
 from pyalluxio.master.ops import ufs_steps as steps
+from pyalluxio.master.ops.publication_state import Content
 from pyalluxio.master.ops.rename import StoredFile
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.mount_table import MountInfo

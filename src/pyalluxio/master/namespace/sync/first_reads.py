@@ -147,7 +147,7 @@ class FirstReads:
                 if not load_metadata.will_be_readable(context, path, implied, options):
                     return None
                 file_id = self._master.journaled_file_id(context)
-            if any(self._master.published.doubted_at(component.path) for component in below):
+            if any(self._master.published.at(component.path) for component in below):
                 return None
             if file_id is None:
                 file_id = await self._master.write(None, lambda context: context.ids.file(context.tx, context.emit))

@@ -271,10 +271,10 @@ class TreeSync:
     async def _apply(
         self, area: Area, differences: Sequence[Difference], wanted: Wanted, touched: TouchedPaths
     ) -> Applied:
-        options, doubted = self._options_of(wanted), self._master.published.doubted
+        options, published = self._options_of(wanted), self._master.published
 
         def is_touched(path: str) -> bool:
-            return touched.covers(path) or path in doubted
+            return touched.covers(path) or bool(published.at(path))
 
         self._applying_count += 1
         try:

@@ -27,7 +27,6 @@ from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
-from pyalluxio.master.namespace.storage.published_files import Content
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageHealth
 from pyalluxio.master.namespace.sync.first_reads import Fetcher, FirstReads
@@ -284,8 +283,7 @@ class Metadata:
         deepest = None
         for component in below:
             status = None if load_metadata.is_internal(component.path) else await self._status(component)
-            own = self._master.published.doubted_at(component.path)  # of a file that was deleted or renamed since
-            if status is None or Content(status.length_bytes, status.content_hash or "") in own:
+            if status is None or await self._master.published.settled(component.path, status, lock) is None:
                 self.absent.add(component.path, component.mount_id)
                 break
             statuses[component.path] = status
@@ -510,7 +508,7 @@ class Metadata:
         self._health(path).check(f'"{path}" cannot be compared')  # the lock's holder may hang in the storage
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
             asked_s = self.revalidation.now_s()
-            found = await self.status_of(path)
+            found = await self._master.published.settled(path, await self.status_of(path), lock)
             with self._master.view() as context:
                 decision = sync_metadata.decide_path(context, path, found)
             if decision.change is Change.DELETE and wanted.is_revalidation and self._master.reserved.has_any_in(path):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -18,6 +18,7 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidPath,
 )
+from pyalluxio.journal.entries import NOT_PERSISTED
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.jobs.job import JobMaster
 from pyalluxio.master.jobs.load.loads import Loads
@@ -32,7 +33,6 @@ from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.ops import (
-    complete_file,
     create_file,
     create_protocol,
     create_small_file,
@@ -41,7 +41,6 @@ from pyalluxio.master.ops import (
     hidden_files,
     lost_files,
 )
-from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
@@ -49,7 +48,7 @@ from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.ops.write_type import WriteType
-from pyalluxio.master.persist.target_writes import TargetWrites
+from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.attribute_calls import AttributeCalls
 from pyalluxio.master.rpc.files.call_ids import call_id
@@ -62,6 +61,7 @@ from pyalluxio.master.rpc.files.sync_calls import SyncCalls
 from pyalluxio.master.rpc.files.writers import Writers
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -70,7 +70,6 @@ SERVICE = "alluxio.grpc.file.FileSystemMasterClientService"
 # A path may appear and disappear between the check and the creation of a file there; after this many attempts the call
 # fails.
 CREATIONS_MAX = 5
-_COMPLETE_FILE = Operation(complete_file.plan, complete_file.run)
 
 
 class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCalls, SyncCalls):
@@ -83,11 +82,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         infos: InfoBytes,
         loads: Loads,
         jobs: JobMaster,
-        is_readable: Callable[[int], bool],
-        targets: TargetWrites,
+        are_readable: Callable[[Sequence[int]], Awaitable[bool]],
+        publications: Publications,
     ) -> None:
-        self._targets = targets
-        self._is_readable = is_readable
+        self._publications = publications
+        self._are_readable = are_readable
         self._jobs = jobs
         self._loads = loads
         self._master = master
@@ -118,10 +117,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             creation.overwrite = True
         await self._metadata.load_before_claim(paths.parent(creation.path))
         await replaced_permissions.load_overwritten(self._master, self._metadata, call.user, creation)
-        is_looked_up = False
         if creation.write_type.is_through:
             loading = requests.metadata_wanted(request.options.commonOptions)
-            is_looked_up = await self._prepare_through(call.user, creation, loading)
+            await self._prepare_through(call.user, creation, loading)
         else:
             await self._sync(request, creation.path, creation.write_type)
         if creation.write_type.is_async and not creation.overwrite:
@@ -131,12 +129,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._metadata.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
         if creation.overwrite and not is_only_here:
-            self._master.published.overwrite(reply.fileInfo.fileId, has_length=request.options.HasField("lengthBytes"))
-            if is_looked_up:  # a file that it overwrites is deleted, or stays at another path than the new one
-                self._master.published.found_free(reply.fileInfo.fileId, self._master.clock.monotonic_s())
+            self._master.published.overwrite(reply.fileInfo.fileId)
             if may_replace:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
         reply.knowsFileIds = True
+        if creation.write_type.is_through:
+            with self._master.view() as context:
+                reply.publishesOnce = features.is_on(context.tx, features.Feature.PUBLICATIONS)
         if writer.if_file_id is not None:
             reply.knowsIfFileId = True
         if not reply.isDeferred:
@@ -213,8 +212,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             block_id = await master.write(user, add, (request.path,))
         return messages.CreateFilePResponse(fileInfo=file_info_message(info), onlyBlockId=block_id)
 
-    async def _prepare_through(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
-        """Learn what is needed of the path of a file to be written through; return whether a bucket was asked for it.
+    async def _prepare_through(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
+        """Learn what is needed of the path of a file to be written through.
 
         A bucket decides when it gets the object. So a known file is replaced without a request, and it is only a reason
         to refuse a new one if the bucket still has it.
@@ -225,24 +224,22 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         is_bucket = self._master.under_storages.of_mount(mount_id).is_object_store
         if is_bucket and is_known:
             if not request.overwrite:
-                await self._targets.compare(request.path)
-            return not request.overwrite
-        is_current = await self._metadata.access(request.path, wanted, Descendants.NONE)
-        return (is_current or await self._load_stored(user, request, wanted)) and is_bucket
+                await self._publications.compare(request.path)
+        elif not await self._metadata.access(request.path, wanted, Descendants.NONE):
+            await self._load_stored(user, request, wanted)
 
-    async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> bool:
-        """Load the under storage's file at a path if it may be unknown here; return whether the storage was asked.
+    async def _load_stored(self, user: str, request: CreateFileRequest, wanted: Wanted) -> None:
+        """Load the under storage's file at a path if it may be unknown here.
 
         Raises:   StorageFailed: the storage does not answer, so the new file could not be stored either.
         """
         with self._master.view(user) as context:
             if not create_file.may_be_stored(context, request):
-                return False
+                return
         try:
             await self._metadata.load_path(request.path, wanted)
         except StorageFailed as error:
             raise StorageFailed(f'File "{request.path}" cannot be written through: {error}') from error
-        return True
 
     async def _is_only_here(self, user: str, request: CreateFileRequest) -> bool:
         """Return whether the file to overwrite was never stored: another program's file may appear at its path.
@@ -253,10 +250,13 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             if not create_file.may_hide_another(context, request):
                 return False
         if not request.write_type.is_through:
-            return True  # another program's file is noticed when the new one is persisted
+            # Another program's file is noticed when the new one is persisted.
+            return request.path not in self._master.published.lookups
+        await self._master.published.until_looked_up(request.path)
         # Under the lock: the file may be about to get its name in the storage.
-        async with self._master.locks.hold((request.path,), LOCK_TIMEOUT_S):
+        async with self._master.locks.hold((request.path,), LOCK_TIMEOUT_S) as lock:
             await self._master.pipeline.submit(lambda batch: None)
+            await self._master.published.reconciler.settle_all(lock)
             with self._master.view(user) as context:
                 if not create_file.may_hide_another(context, request):
                     return False
@@ -307,24 +307,25 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)
+        options = request.options
+        move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
         if wanted.file_id is not None and self._master.reserved.protects(wanted.file_id):
-            options = request.options
-            move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
             await self._master.create_reserved(call.user, wanted.file_id, wanted, move)
             if move is not None and move.replaces_file:
                 self._overwritten.completed(move.new_path)
             if move is not None:
                 self._metadata.wrote(move.new_path)
-        elif wanted.file_id is not None and self._targets.target_of(wanted.file_id, wanted.path) is not None:
-            move = requests.rename_request(request.options.nextRename)
-            await self._targets.complete(call.user, wanted, move)
+        elif self._publications.target_of(wanted.file_id, wanted.path) is not None:
+            move = requests.rename_request(options.nextRename)
+            await self._publications.complete_hidden(call.user, wanted, move)
             self._metadata.wrote(move.new_path)
-        elif not await self._targets.complete_in_place(call.user, wanted):
-            await self._master.write_planned(Planned(call.user, (wanted.path,), _COMPLETE_FILE, wanted))
+        else:
+            await self._publications.complete(call.user, wanted)
         self._metadata.wrote(wanted.path)
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
-        return messages.CompleteFilePResponse(tookXattr=True) if wanted.xattr else messages.CompleteFilePResponse()
+        is_renamed = move is not None and self._master.is_done(move.operation_id)
+        return messages.CompleteFilePResponse(tookXattr=bool(wanted.xattr) or None, isRenamed=is_renamed or None)
 
     # --- moving and removing ---------------------------------------------------------------------------------------
 
@@ -349,10 +350,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if wanted.alluxio_only:
             self._metadata.dropping(wanted.path)
         elif file_id is None:
+            await self._master.published.until_looked_up(wanted.path)
             await self._sync_deleted(request, wanted)
             await self._load_unchecked(call.user, wanted)
             await self._keep_stored_version(call.user, wanted)
-        left = None if file_id is None else self._targets.left_by(file_id, wanted.path)
+        left = None if file_id is None else self._left_by(file_id, wanted)
         if wanted.is_key:
             with self._master.view(call.user) as context:
                 wanted.is_key = features.is_on(context.tx, features.Feature.DELETED_KEYS)
@@ -363,8 +365,18 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if file_id is not None:
             empty_prefixes.keep_after_failed_write(self._master, wanted.path)
         if left is not None:  # the loser of a race reads the winner's file next
-            await self._targets.compare(left)
+            await self._publications.compare(left)
         return messages.DeletePResponse()
+
+    def _left_by(self, file_id: int, deletion: DeleteRequest) -> str | None:
+        """Return the path to compare with the storage once an unfinished file is deleted, if it may have changed."""
+        path = deletion.path
+        if paths.is_temporary(path):
+            return self._publications.target_of(file_id, path)
+        with self._master.view() as context:
+            inode = context.tx.get(INODES, file_id)
+        was_refused = inode is not None and inode.persistence_state == NOT_PERSISTED and not deletion.alluxio_only
+        return path if was_refused or self._master.published.at(path, file_id) else None
 
     async def _sync_deleted(self, request: Any, deletion: DeleteRequest) -> None:
         """Compare a path that is to be deleted.
@@ -397,8 +409,11 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         Raises:   FailedPrecondition: it was reverted.  StorageFailed; AccessDenied.
         """
         with self._master.view(user) as context:
-            if not lost_files.would_delete_stored_version(context, request, self._is_readable):
-                return
+            inode = lost_files.deleted_overwrite(context, request)
+        if inode is None or await self._are_readable(inode.block_ids):
+            return
+        with self._master.view(user) as context:
+            lost_files.check_lost(context, request.path, inode)
         if await lost_versions.revert(self._master, request.path):
             raise FailedPrecondition(
                 f'"{request.path}" was not deleted. Its newest version was lost, and it now has its older version from '

@@ -13,7 +13,6 @@ from pyalluxio.master.ops import get_status, live_writers
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
-from pyalluxio.master.persist.target_writes import TargetWrites
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import of_object
@@ -36,13 +35,12 @@ class FileSystemMasterWorkerService:
     """Pinned files, mounts and statuses for workers, and files to persist for those that can."""
 
     def __init__(
-        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, targets: TargetWrites
+        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, publications: Publications
     ) -> None:
         self._master = master
         self._persistence = persistence
         self._pins = pins
-        self._targets = targets
-        self._publications = Publications(master)
+        self._publications = publications
 
     def get_pinned_file_ids(self, request: Any, call: Call) -> Any:
         """Return the files whose blocks must not be evicted: pinned ones, and those still to be persisted.
@@ -96,9 +94,7 @@ class FileSystemMasterWorkerService:
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
         if request.options.HasField("publication"):
-            step = request.options.publication
-            written = self._targets if step.targetUfsPath else self._publications
-            reply = await (self._persistence.direct if step.isPersisted else written).answer(request.mountId, step)
+            reply = await self._publications.answer(request.mountId, request.options.publication)
             return messages.GetUfsInfoPResponse(publication=reply)
         with self._master.view(call.user) as context:
             mount = context.mounts.by_id(request.mountId)

@@ -1,0 +1,137 @@
+"""What a publication reads and changes in the namespace; `publication_state.py` decides when."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from pyalluxio import path as paths
+from pyalluxio.errors import FailedPrecondition, FileDoesNotExist
+from pyalluxio.journal.entries import (
+    PERSISTED,
+    TO_BE_PERSISTED,
+    PublicationClosedEntry,
+    PublicationEntry,
+    UpdateInodeEntry,
+    XAttrStrategy,
+)
+from pyalluxio.master.ops import load_metadata, older_version, persist_done, sync_metadata, target_write, write_through
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.delete import remove_inode
+from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
+from pyalluxio.master.ops.publication_state import Holder, Kind
+from pyalluxio.master.ops.target_write import TargetWrite
+from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state import features, intents
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.tx import INODES, PUBLICATIONS
+from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
+
+
+def is_journaled(context: ReadContext) -> bool:
+    """Return whether publications outlive their leader. Otherwise only the records in their inodes do."""
+    return features.is_on(context.tx, features.Feature.PUBLICATIONS)
+
+
+def save(context: OpContext, entry: PublicationEntry) -> None:
+    """Journal an open publication."""
+    if is_journaled(context) and context.tx.get(PUBLICATIONS, (entry.file_id, entry.number)) != entry:
+        context.emit(entry)
+
+
+def close(context: OpContext, key: tuple[int, int]) -> None:
+    """Remove a publication from the journal, if it is there."""
+    if context.tx.get(PUBLICATIONS, key) is not None:
+        context.emit(PublicationClosedEntry(*key))
+
+
+def file_of(context: ReadContext, entry: PublicationEntry, write: TargetWrite) -> Inode:
+    """Return the file of a publication. Raises FileDoesNotExist: it is no longer at its path, or needs none."""
+    if entry.kind != Kind.PERSISTED:
+        return write_through.file_at(context, write.path, entry.file_id)
+    inode = inode_at(context.tx, entry.path)
+    if inode is None or inode.id != entry.file_id or not inode.completed or inode.persistence_state != TO_BE_PERSISTED:
+        raise FileDoesNotExist(f'File {entry.file_id} no longer waits to be persisted at "{entry.path}".')
+    return inode
+
+
+def check_first(context: ReadContext, entry: PublicationEntry, inode: Inode, *, has_rival: bool) -> None:
+    """Let only one worker write a file through, so that its client may try another one if the first does not answer.
+
+    has_rival  the file has another open publication
+    """
+    is_repeated = context.tx.get(PUBLICATIONS, (entry.file_id, entry.number)) is not None
+    was_granted = has_rival or intents.TARGET in (inode.xattr or ()) or inode.persistence_state != PERSISTED
+    if was_granted and not is_repeated and entry.kind != Kind.PERSISTED and is_journaled(context):
+        raise FailedPrecondition(f'"{entry.path}" {PUBLISHED_ELSEWHERE}. If that one has failed, write the file again.')
+
+
+def grant(
+    context: OpContext, entry: PublicationEntry, write: TargetWrite, seen_hash: str | None, *, is_bucket: bool
+) -> PublicationEntry:
+    """Check and journal a publication; return it with its condition.
+
+    seen_hash  of an object that the file may replace, "" for none; None: the namespace knows best
+
+    Raises:    like `file_of`, `target_write.begin` and `persist_done.announce`.
+    """
+    inode = file_of(context, entry, write)
+    if entry.kind == Kind.PERSISTED:
+        entry = replace(entry, replaced_hash=persist_done.announce(context, inode, entry))
+    elif entry.kind == Kind.HIDDEN:
+        entry = target_write.begin(context, write, entry)
+    if seen_hash is not None and (entry.may_overwrite or entry.kind == Kind.IN_PLACE):
+        entry = replace(entry, replaced_hash=seen_hash)
+    is_temporary = paths.is_temporary(entry.path)
+    # The older version is gone once a bucket has this one. And other programs may build on a conditional write at once,
+    # as on a commit to a table.
+    is_conditional = entry.kind != Kind.PERSISTED and not entry.may_overwrite
+    entry = replace(
+        entry,
+        is_final=is_bucket and not is_temporary and (is_conditional or bool(entry.replaced_hash)),
+        acl=acls.to_entry(inode.acl),
+        xattr=intents.visible(inode.xattr),
+    )
+    if is_bucket or not is_temporary:  # in a folder no request is late, and a temporary object goes with its file
+        save(context, entry)
+    is_new = entry.kind == Kind.IN_PLACE and entry.may_overwrite and entry.content_hash not in ("", entry.replaced_hash)
+    if is_new and not is_temporary and not is_journaled(context):
+        write_through.record_published(context, inode.id, entry.length, entry.content_hash)
+    return entry
+
+
+def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -> Holder:
+    """Return what the namespace has at the path of a publication; `fingerprint` is that of the object there."""
+    inode = inode_at(context.tx, entry.path)
+    if inode is None or inode.is_directory:
+        has_writer = entry.kind == Kind.HIDDEN and context.tx.get(INODES, entry.file_id) is not None
+        has_directory = inode_at(context.tx, paths.parent(entry.path)) is not None
+        stays = (entry.is_final or has_writer) and (has_directory or bool(entry.replaced_hash))
+        return Holder.OUTDATED if stays else Holder.NOBODY
+    is_persisted = inode.persistence_state == PERSISTED
+    if is_persisted and inode.completed:
+        return Holder.OWNER if older_version.is_same(inode.ufs_fingerprint, fingerprint) else Holder.OUTDATED
+    if inode.id in (entry.file_id, entry.replaced_id):
+        return Holder.OUTDATED if inode.id != entry.file_id else Holder.WAITING if inode.completed else Holder.WRITING
+    if is_persisted or not inode.completed:
+        return Holder.OTHER_WRITER
+    if older_version.is_at(inode, fingerprint):
+        return Holder.OWNER
+    replaces = entry.is_final or inode.persistence_state == TO_BE_PERSISTED or older_version.is_stored(inode)
+    return Holder.SUCCESSOR if replaces else Holder.NOBODY
+
+
+def adopt(context: OpContext, entry: PublicationEntry, found: FoundStatus, block_size_bytes: int) -> None:
+    """Let a path show an object whose writer has not completed its file, unless the path can have no file now."""
+    path, options = entry.path, LoadOptions(block_size_bytes, keeps_permissions=True)
+    old, parent = inode_at(context.tx, path), inode_at(context.tx, paths.parent(path))
+    has_place = parent is not None and parent.is_directory and (old is None or not old.is_directory)
+    if not has_place or load_metadata.problem_of(paths.name(path), found, options):
+        return
+    if old is not None:
+        remove_inode(context, old, path)
+    new = load_metadata.load_path(context, path, {path: found}, options)
+    if old is not None:
+        sync_metadata.inherit_permissions(context, new, old, found, options)
+    strategy = XAttrStrategy.UNION_REPLACE
+    context.emit(UpdateInodeEntry(id=new.id, acl=entry.acl, xattr=entry.xattr, xattr_update_strategy=strategy))

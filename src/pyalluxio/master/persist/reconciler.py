@@ -1,0 +1,351 @@
+"""Makes namespace and under storage agree at the keys of open publications, by the rules of `publication_state.py`.
+
+It acts when a writer reports, before a sync, rename or deletion touches such a key, and by its own timer. A new leader
+finds the open publications in the journal, and treats them like its own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import Protocol
+
+from pyalluxio import path as paths
+from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
+from pyalluxio.master.commit.path_locks import PathLock
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.storage.storage_findings import found_status
+from pyalluxio.master.namespace.storage.storage_health import StorageFailed
+from pyalluxio.master.ops import checks, older_version, persist_done, publish, write_through
+from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
+from pyalluxio.master.ops.ufs_steps import NO_RESULTS, UfsResults
+from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.tx import PUBLICATIONS
+from pyalluxio.retry import now_s
+from pyalluxio.ufs import Ufs
+from pyalluxio.ufs.digest import digest_of
+from pyalluxio.ufs.objects.in_parallel import in_parallel
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+
+log = logging.getLogger(__name__)
+
+# Before each look at a key. Only answered looks count, and after the last one no request is expected any more.
+PAUSES_S = (3.0, 15.0, 60.0)
+OPEN_MAX = 10_000
+LOOKS_AT_ONCE = 8
+COMPARISONS_MAX = 64
+# A path is not kept locked for longer while its object is read. The comparison goes on, and the next look uses it.
+COMPARISON_WAIT_S = 5.0
+
+
+class WaitingFiles(Protocol):
+    """What publications need of `Persistence`."""
+
+    def stored(self, file_id: int, path: str) -> None: ...
+
+    def repeat(self, file_id: int, why: str = "") -> None: ...
+
+    async def digest_of(self, file_id: int) -> str: ...
+
+    async def set_aside(self, file_id: int, path: str, stored: FoundStatus) -> bool: ...
+
+    async def give_way(self, file_id: int, path: str, names: Iterable[str]) -> bool: ...
+
+
+class Reconciler:
+    """Settles the publications of one master.
+
+    needs_overflowed  whether an overflowed block, or the file with its checksums, is still in use; by its path
+    """
+
+    def __init__(
+        self,
+        master: FileSystemMaster,
+        waiting: WaitingFiles,
+        needs_overflowed: Callable[[str], bool],
+        block_size_bytes: int,
+    ) -> None:
+        self._master = master
+        self._published = master.published
+        self._waiting = waiting
+        self._needs_overflowed = needs_overflowed
+        self._block_size_bytes = block_size_bytes
+        self._comparisons: dict[tuple[Publication, Content], asyncio.Future[bool]] = {}
+        master.published.reconciler = self
+
+    def take_over(self) -> None:
+        """Load the open publications of earlier leaders, before anything else uses an under storage."""
+        self._published.clear()
+        with self._master.view() as context:
+            for _, entry in context.tx.scan(PUBLICATIONS):
+                self._published.add(Publication(entry))
+
+    # --- by the timer ------------------------------------------------------------------------------------------------
+
+    async def run(self) -> None:
+        """Look at the keys of open publications when they are due, until cancelled."""
+        while True:
+            await asyncio.sleep(PAUSES_S[0] / 3)
+            unattended = list(filter(_is_unattended, self._published.open.values()))
+            for each in unattended:
+                each.due_s = each.due_s or now_s() + PAUSES_S[0]
+            due = [each for each in unattended[-OPEN_MAX:] if (each.due_s or 0) <= now_s()]
+            await in_parallel([partial(self._check, each) for each in due], LOOKS_AT_ONCE)
+            if surplus := unattended[:-OPEN_MAX]:
+                log.warning("More than %d writes have no known outcome; the oldest are no longer watched.", OPEN_MAX)
+                await self._close(surplus)
+
+    async def _check(self, publication: Publication) -> None:
+        await asyncio.sleep(0)
+        entry, look_count = publication.entry, publication.look_count
+        try:
+            if self._master.mount_by_id(entry.mount_id) is None:
+                await self._close([publication])
+            elif publication.state is not State.CLOSED and not self._has_to_wait(publication):
+                await self.look(publication, counts=True)
+        except AlluxioError as error:
+            is_refused = not error.may_pass if isinstance(error, StorageFailed) else isinstance(error, REFUSALS)
+            publication.look_count = look_count + is_refused
+            if is_refused and publication.look_count >= len(PAUSES_S):
+                log.warning("A write to %s cannot be settled, so its object may stay: %s", entry.path, error)
+                with suppress(AlluxioError):
+                    await self._close([publication])
+            log.debug("The outcome of a write to %s is checked again later: %s", entry.path, error)
+        has_looked = look_count < publication.look_count < len(PAUSES_S)
+        publication.due_s = now_s() + PAUSES_S[publication.look_count if has_looked else 0]
+
+    def _has_to_wait(self, publication: Publication) -> bool:
+        entry = publication.entry
+        if self._master.under_storages.health(entry.mount_id).is_away or self._master.locks.is_held(entry.path):
+            return True
+        if entry.kind == Kind.OVERFLOWED:
+            return self._needs_overflowed(entry.path)
+        with self._master.view() as context:
+            inode = inode_at(context.tx, entry.path)
+        return inode is not None and inode.id == publication.awaited_id and not inode.completed
+
+    async def look(self, publication: Publication, *, counts: bool = False) -> None:
+        """Lock the path of a publication, and settle it. Raises StorageFailed."""
+        async with self._master.locks.hold((publication.entry.path,), LOCK_TIMEOUT_S) as lock:
+            publication.look_count += counts
+            await self.settle(publication.entry.path, await self.status(publication), lock)
+
+    # --- under the caller's lock -------------------------------------------------------------------------------------
+
+    async def settle_all(self, lock: PathLock) -> bool:
+        """Settle all publications that a lock covers; return whether there are any. Raises StorageFailed."""
+
+        async def settle(publication: Publication) -> None:
+            await self.settle(publication.entry.path, await self.status(publication), lock)
+
+        by_path = {each.entry.path: each for each in self._published.below(lock.paths) if self._may_settle(each)}
+        for each in by_path.values():
+            await self._master.under_storages.health(each.entry.mount_id).insist(partial(settle, each), now_s())
+        return bool(by_path)
+
+    async def drop_all(self, lock: PathLock) -> None:
+        """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay."""
+        await self._close(self._published.below(lock.paths))
+
+    async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
+        """Take the steps of all publications at a path, given its stored status; return that status afterwards."""
+        await self._master.pipeline.submit(lambda batch: None)  # changes from before the lock are committed
+        left = {each: await self._recognize(each, found) for each in self._published.at(path) if self._may_settle(each)}
+        while left:
+            decisions = {each: self._decide(each, what, found) for each, what in left.items()}
+            first = min(decisions.items(), key=lambda item: item[1][0].value)[0]
+            await self._take_step(first, *decisions[first], found, lock)
+            del left[first]
+            if decisions[first][0] is Step.DELETE:
+                found, left = None, dict.fromkeys(left, Found.NOTHING)
+        return found
+
+    def _may_settle(self, publication: Publication) -> bool:
+        entry = publication.entry
+        is_needed = entry.kind == Kind.OVERFLOWED and self._needs_overflowed(entry.path)
+        return _is_unattended(publication) and not is_needed and self._master.mount_by_id(entry.mount_id) is not None
+
+    def _decide(self, publication: Publication, what: Found, found: FoundStatus | None) -> tuple[Step, State]:
+        with self._master.view() as context:
+            holder = publish.holder_of(context, publication.entry, "" if found is None else found.fingerprint)
+            waits = what is Found.OWN and holder in (Holder.WRITING, Holder.OTHER_WRITER)
+            publication.awaited_id = lookup(context.tx, publication.entry.path).deepest.id if waits else None
+        return publication.decide(what, holder, may_still_arrive=publication.look_count < len(PAUSES_S))
+
+    async def settle_report(self, publication: Publication, lock: PathLock) -> None:
+        """Take the step of a publication whose writer has reported under this lock; mostly that needs no request."""
+        if publication.state is State.STORED:
+            found = await self.status_of_stored(publication)
+            await self._take_step(publication, *self._decide(publication, Found.OWN, found), found, lock)
+        elif publication.entry.kind == Kind.PERSISTED:
+            await self.settle(publication.entry.path, await self.status(publication), lock)
+        else:
+            await self._take_step(publication, *self._decide(publication, Found.OTHER, None), None, lock)
+
+    async def _take_step(
+        self, publication: Publication, step: Step, then: State, found: FoundStatus | None, lock: PathLock
+    ) -> None:
+        """Change the storage, then the namespace and the journal in one commit, and then the queue of files."""
+        master, entry, results = self._master, publication.entry, NO_RESULTS
+        if step is Step.NONE and then is not State.CLOSED:
+            return
+        fence = master.pipeline.fence()
+        if self._published.open.get(publication.key) is not publication:
+            return  # it was closed meanwhile, or belongs to an earlier leadership
+        if step is Step.PERSIST:
+            with master.view() as context:
+                parents = persist_done.parent_steps(context, entry.path)
+            results = await master.under_storages.carry_out(parents, fence)
+        elif step is Step.RECORD:
+            publication.on(Event.STORE, content_of(found))
+        elif step is Step.DELETE and found is not None:
+            async with fence.confirmed():
+                await self._delete(publication, found)
+        fence.check()
+        commit = partial(self._commit, publication, step, then, found, results)
+        why = await master.write(None, commit, (entry.path,), lock)
+        if then is State.CLOSED:
+            self.closed(publication)
+        if step is Step.PERSIST:
+            self._waiting.stored(entry.file_id, entry.path)
+        elif step is Step.REPEAT:
+            self._waiting.repeat(entry.file_id, why)
+        elif step is Step.SET_ASIDE and found is not None:  # it changes another path, too, so it waits for this lock
+            master.run_in_background(self._set_aside(entry.file_id, entry.path, found), f"conflict-{entry.file_id}")
+
+    def _commit(
+        self,
+        publication: Publication,
+        step: Step,
+        then: State,
+        found: FoundStatus | None,
+        results: UfsResults,
+        context: OpContext,
+    ) -> str:
+        """Emit the entries of a step; return why a repetition should wait, if it has the same condition."""
+        entry, why = publication.entry, ""
+        inode = inode_at(context.tx, entry.path)
+        match step:
+            case Step.PERSIST if inode is not None and found is not None:
+                persist_done.record(context, inode, entry.path, found.fingerprint, results)
+            case Step.RECORD if not paths.is_temporary(entry.path):  # there, any object goes with its file
+                write_through.record_published(context, entry.file_id, entry.length, entry.content_hash)
+                publish.save(context, entry)
+            case Step.ADOPT if found is not None:
+                publish.adopt(context, entry, found, self._block_size_bytes)
+            case Step.INHERIT if inode is not None and found is not None:
+                older_version.replace(context, inode, found.fingerprint)
+            case Step.DISOWN:
+                write_through.leave_stored(context, entry.path, entry.file_id)
+            case Step.REPEAT if inode is not None and content_of(found) is None and older_version.is_stored(inode):
+                persist_done.forget_older_version(context, inode)
+            case Step.REPEAT if publication.state is State.REFUSED:
+                why = "The bucket refused the condition of the write, although that seems to hold."
+        if then is State.CLOSED:
+            publish.close(context, publication.key)
+        return why
+
+    def closed(self, publication: Publication) -> None:
+        """Forget a publication that is no longer in the journal."""
+        publication.state = State.CLOSED
+        self._published.remove(publication)
+        for key in [key for key in self._comparisons if key[0] is publication]:
+            self._comparisons.pop(key).cancel()
+
+    async def _close(self, publications: list[Publication]) -> None:
+        def close(context: OpContext) -> None:
+            for each in publications:
+                publish.close(context, each.key)
+
+        if publications:
+            await self._master.write(None, close)
+        for each in publications:
+            self.closed(each)
+
+    async def _set_aside(self, file_id: int, path: str, found: FoundStatus) -> None:
+        try:
+            await self._waiting.set_aside(file_id, path, found)
+            self._waiting.repeat(file_id)
+        except AlluxioError as error:
+            if self._master.pipeline.is_leading:
+                self._waiting.repeat(file_id, f"It has met another program's file, and cannot be moved aside: {error}")
+
+    # --- the storage -------------------------------------------------------------------------------------------------
+
+    def _place_of(self, publication: Publication) -> tuple[Ufs, str]:
+        with self._master.view() as context:
+            ufs_path, mount = context.mounts.resolve(publication.entry.path)
+        if mount.mount_id != publication.entry.mount_id:
+            self.closed(publication)
+            raise FileDoesNotExist(f'"{publication.entry.path}" belongs to another mount point by now; try again.')
+        return self._master.under_storages.of_mount(mount.mount_id), ufs_path
+
+    async def status(self, publication: Publication) -> FoundStatus | None:
+        """Return what the storage has at a key. Raises StorageFailed, within seconds if the storage is away."""
+        ufs, ufs_path = self._place_of(publication)
+        status = await self._master.under_storages.status(publication.entry.mount_id, ufs_path)
+        return None if status is None else found_status(ufs, status, paths.name(publication.entry.path))
+
+    async def status_of_stored(self, publication: Publication) -> FoundStatus | None:
+        """Return the status of a reported object; a bucket needs no request for that."""
+        (ufs, ufs_path), entry = self._place_of(publication), publication.entry
+        status = await ufs.status_of_written(ufs_path, entry.length, entry.content_hash)
+        return None if status is None else found_status(ufs, status, paths.name(entry.path))
+
+    async def _delete(self, publication: Publication, found: FoundStatus) -> None:
+        ufs, ufs_path = self._place_of(publication)
+        with self._master.view() as context:
+            checks.check_ufs_mode(context, publication.entry.path, "Deleting")
+        if isinstance(ufs, ObjectUfs):
+            deletion = partial(ufs.delete_version, ufs_path, found.length_bytes, found.content_hash)
+            health = self._master.under_storages.health(publication.entry.mount_id)
+            await health.ask(deletion, f"{ufs_path} cannot be deleted")
+        else:
+            await ufs.delete_file(ufs_path)
+        log.info("Deleted %s, which was stored for a file that no longer needs it.", ufs_path)
+
+    async def _recognize(self, publication: Publication, found: FoundStatus | None) -> Found:
+        entry, there = publication.entry, content_of(found)
+        if (what := publication.recognize(there)) is not None:
+            return what
+        assert found is not None and there is not None
+        if not entry.digest and entry.kind != Kind.PERSISTED:
+            # Folders and workers of 0.3 have no digest. An overwrite would have left no other version anyway.
+            is_unpredictable = not entry.content_hash or found.is_hash_opaque
+            return (
+                Found.OWN if entry.kind == Kind.IN_PLACE and entry.may_overwrite and is_unpredictable else Found.OTHER
+            )
+        key = (publication, there)
+        if key not in self._comparisons:
+            if len(self._comparisons) >= COMPARISONS_MAX:
+                self._comparisons.pop(next(iter(self._comparisons))).cancel()
+            self._comparisons[key] = quiet_task(self._master.run_in_background(self._has_own_bytes(*key), "compare"))
+        comparison = self._comparisons[key]
+        await asyncio.wait([comparison], timeout=COMPARISON_WAIT_S)
+        if not comparison.done() or comparison.cancelled():
+            raise StorageFailed(f'"{entry.path}" is being compared with a write whose reply was lost; try again.')
+        if (error := comparison.exception()) is not None:
+            self._comparisons.pop(key, None)
+            text = f'"{entry.path}" cannot be compared with a write whose reply was lost: {error}'
+            raise StorageFailed(text, may_pass=not isinstance(error, REFUSALS))
+        return Found.OWN if comparison.result() else Found.OTHER
+
+    async def _has_own_bytes(self, publication: Publication, there: Content) -> bool:
+        own = publication.entry.digest or await self._waiting.digest_of(publication.entry.file_id)
+        return bool(own) and await digest_of(*self._place_of(publication)) == (own, there.content_hash)
+
+
+def content_of(found: FoundStatus | None) -> Content | None:
+    """Return the object in a status, if it is a file."""
+    return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+
+
+def _is_unattended(publication: Publication) -> bool:
+    return publication.state in (State.STORED, State.REFUSED, State.UNKNOWN)

@@ -1,0 +1,281 @@
+"""Scripts for the simulated cluster, in which a write to the bucket meets one fault at the worst moment.
+
+Each run also has all checks of the random ones, and has to settle without a leak.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+
+from pyalluxio.errors import AlluxioError
+from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, CONFLICTS_FOLDER, overflowed_block_of
+from tests.sim.cluster.cluster import Cluster
+from tests.sim.cluster.faults import PERIODIC
+from tests.sim.cluster.history import Content
+from tests.sim.cluster.workload import STORED_TYPES, Client, key_of
+
+PATH, KEY = "/b/1", key_of("/b/1")
+OUTAGE_S = 12.0
+TOMORROW = {"persistence_wait_ms": 86_400_000}
+
+
+class Scripted(Cluster):
+    """One master, in front of a bucket whose hashes cannot be predicted."""
+
+    def __init__(self, script: Callable[[Scripted, Client], Awaitable[None]]) -> None:
+        super().__init__(1)
+        self.bucket.has_predictable_hashes = False
+        self.when_stored: Callable[[], object] | None = None  # called once, at the next change of KEY
+        self._script = script
+
+    async def _prepare(self, admin: Client) -> None:
+        await self.write(admin, "CACHE_THROUGH", "/b/0")
+
+    async def _make_trouble(self) -> None:
+        await self._as_admin(lambda admin: self._script(self, admin))  # type: ignore[arg-type,return-value]
+
+    def object_changed(self, key: str) -> None:
+        super().object_changed(key)
+        if key == KEY and self.when_stored is not None:
+            self.after(0.0, self.when_stored)
+            self.when_stored = None
+
+    async def write(self, client: Client, write_type: str, path: str = PATH, **options: Any) -> bytes:
+        data = self.new_version(1000)
+        with client.making(self.history.begin(path, write_type, Content(data, write_type in STORED_TYPES))):
+            await client.fs.write_bytes(
+                path, data, write_type=write_type, recursive=True, **{"overwrite": True} | options
+            )
+        return data
+
+    def put_foreign(self) -> bytes:
+        self.bucket.store(KEY, data := self.new_version(1000))
+        self.faults.count_as_foreign(PATH)
+        return data
+
+    def lose_reply(self) -> None:
+        self.bucket.is_away = True
+        self.after(OUTAGE_S, setattr, self.bucket, "is_away", False)
+
+    def kill_leader(self) -> None:
+        self.after(0.0, self.faults.kill, self.leader().process)
+
+    def conflicts(self) -> list[bytes]:
+        return [found.data for key, found in self.bucket.objects.items() if CONFLICTS_FOLDER in key]
+
+
+async def until(condition: Callable[[], object]) -> None:
+    while not condition():  # noqa: ASYNC110 - time is virtual, and the script has a deadline
+        await asyncio.sleep(0.05)
+
+
+# --- overwriting another program's version ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("delay_s", "skew_s", "count"), [(0.03, 3600, 1), (0.5, -3600, 1), (0.9, 3600, 2)])
+def test_an_overwrite_stays_however_slow_the_bucket_is(delay_s: float, skew_s: float, count: int) -> None:
+    """The acknowledged write became a conflict with a version that was ten seconds older."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        cluster.bucket.skew_s = skew_s
+        await cluster.write(admin, "CACHE_THROUGH")
+        cluster.put_foreign()
+        await asyncio.sleep(10)
+        cluster.bucket.delay_s = delay_s
+        versions = [await cluster.write(admin, "ASYNC_THROUGH") for _ in range(count)]
+        await admin.fs.persist(PATH, wait_s=60)
+        cluster.bucket.delay_s = 0
+        assert (cluster.bucket.content(KEY), cluster.conflicts()) == (versions[-1], [])
+
+    Scripted(script).run()
+
+
+# --- lost replies -----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize("fate", ["deleted", "renamed", "replaced"])
+def test_an_object_whose_reply_was_lost_does_not_come_back(fate: str, fails_over: bool) -> None:
+    """It was loaded as another program's, or pushed the next version aside."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        cluster.when_stored, expected = cluster.lose_reply, None
+        await cluster.write(admin, "ASYNC_THROUGH")
+        await until(lambda: cluster.bucket.is_away)
+        if fate == "deleted":
+            await admin.delete(PATH)
+        elif fate == "renamed":
+            await admin.fs.create_directory("/a", write_type="MUST_CACHE")
+            with admin.making(*admin.begin_transfer(PATH, "/a/1")):
+                await admin.fs.rename(PATH, "/a/1")
+        else:
+            expected = await cluster.write(admin, "ASYNC_THROUGH")
+        assert cluster.bucket.is_away
+        if fails_over:
+            cluster.kill_leader()
+        await until(lambda: cluster.bucket.content(KEY) == expected)
+        assert (await admin.fs.exists(PATH), cluster.conflicts()) == (expected is not None, [])
+
+    Scripted(script).run()
+
+
+@pytest.mark.parametrize("then", ["another program writes", "the folder is listed", "the folder is renamed"])
+def test_the_key_of_a_deleted_file_is_settled_before_it_is_used(then: str) -> None:
+    """Its object must neither appear nor move, and another one of the same length must stay."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        cluster.when_stored = cluster.lose_reply
+        data = await cluster.write(admin, "ASYNC_THROUGH")
+        await until(lambda: cluster.bucket.is_away)
+        await admin.delete(PATH)
+        theirs = cluster.put_foreign() if then == "another program writes" else None
+        cluster.bucket.is_away = False
+        if then == "the folder is renamed":
+            with admin.making(*admin.begin_transfer("/b/0", "/c/0")):
+                await admin.fs.rename("/b", "/c")
+        else:
+            listed = await admin.fs.list_status("/b", sync_interval_ms=0)
+            assert len(listed) == (1 if theirs is None else 2)
+        assert data not in [found.data for found in cluster.bucket.objects.values()]
+        assert cluster.bucket.content(KEY) == theirs
+
+    Scripted(script).run()
+
+
+# --- writers that die -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("victims", ["writer", "writer, workers and leader"])
+def test_the_overwrite_of_a_killed_writer_has_its_owner_and_mode(victims: str) -> None:
+    """A mount was killed after the bucket had the object. The file came back with the bucket's owner and mode."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        old = await cluster.write(admin, "CACHE_THROUGH", mode=0o640)
+        await admin.fs.set_attribute(PATH, owner="ann")
+        mount = Client(cluster, "mount", "mount", cluster.chance("mount"))
+
+        def kill() -> None:
+            mount.process.kill()
+            if victims != "writer":
+                cluster.kill_leader()
+                for worker in cluster.workers.values():
+                    cluster.faults.kill_worker(worker)
+
+        async def overwrite() -> None:
+            await mount.connect()
+            await cluster.write(mount, "CACHE_THROUGH", xattr={"user.a": b"1"})
+
+        cluster.when_stored = kill
+        mount.process.spawn(overwrite())
+        await until(lambda: not mount.process.is_alive)
+        await asyncio.sleep(5)
+        status = await admin.fs.get_status(PATH, sync_interval_ms=0)
+        assert (status.owner, status.mode, status.xattr["user.a"]) == ("ann", 0o640, b"1")
+        assert await admin.read_whole(PATH) == cluster.bucket.content(KEY) != old
+
+    Scripted(script).run()
+
+
+@pytest.mark.parametrize("moment", ["before it persists", "while it persists"])
+def test_rm_keeps_the_stored_version_right_after_the_worker_was_killed(moment: str) -> None:
+    """Until the leader missed the worker, both versions were deleted."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        old = await cluster.write(admin, "CACHE_THROUGH")
+        await cluster.write(admin, "ASYNC_THROUGH", **TOMORROW)
+        if moment == "while it persists":
+            cluster.bucket.is_away, leader = True, cluster.serving_master()
+            await admin.fs.persist(PATH)
+            await until(lambda: leader is not None and leader.file_system.published.at(PATH))
+        for worker in cluster.workers.values():
+            worker.kill()
+        cluster.bucket.is_away = False
+        with pytest.raises(AlluxioError, match="newest version"):
+            await admin.delete(PATH)
+        assert cluster.bucket.content(KEY) is not None
+        assert moment == "while it persists" or cluster.bucket.content(KEY) == old
+        for worker in cluster.workers.values():
+            cluster.after(0.0, worker.start)
+        await admin.delete(PATH)
+        assert cluster.bucket.content(KEY) is None
+
+    Scripted(script).run()
+
+
+# --- overflowed blocks -----------------------------------------------------------------------------------------------
+
+
+async def overflow(cluster: Scripted, admin: Client) -> tuple[bytes, list[str]]:
+    """Write a file that is larger than the cache; return its content, and the keys of its overflowed blocks."""
+    data = cluster.new_version(sum(worker.quota_bytes for worker in cluster.workers.values()) + cluster.block_bytes)
+    async with await admin.fs.create_file("/b/large", write_type="ASYNC_THROUGH", **TOMORROW) as file:  # type: ignore[arg-type]
+        await file.write(data)
+    keys = [key for key in cluster.bucket.objects if overflowed_block_of(key) and not key.endswith(CHECKSUMS_SUFFIX)]
+    assert keys
+    return data, keys
+
+
+def test_overflowed_blocks_go_with_a_file_that_is_deleted_before_a_fail_over() -> None:
+    """They stayed for ever. But another cluster may use the same names."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        _, (reused, *_) = await overflow(cluster, admin)
+        await admin.fs.delete("/b/large")
+        cluster.kill_leader()
+        cluster.bucket.store(reused, bytes(len(cluster.bucket.objects[reused].data)))
+        await asyncio.sleep(30)
+        assert list(filter(overflowed_block_of, cluster.bucket.objects)) == [reused]
+        cluster.bucket.remove(reused)
+
+    Scripted(script).run()
+
+
+def test_a_damaged_overflowed_block_is_neither_read_nor_persisted() -> None:
+    """It may be the only copy. One without checksums, as older workers store it, has to stay readable."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        data, (key, *_) = await overflow(cluster, admin)
+        async with await admin.fs.open_file("/b/large") as file:
+            for offset in range(7, len(data), len(data) // 9):
+                assert await file.pread(offset, 70_001) == data[offset : offset + 70_001]
+        objects, intact = cluster.bucket.objects, cluster.bucket.objects[key]
+        objects[key] = intact._replace(data=intact.data[:-1] + bytes([intact.data[-1] ^ 1]))
+        with pytest.raises(AlluxioError, match="do not match their checksums"):
+            await admin.fs.read_bytes("/b/large")
+        with pytest.raises(AlluxioError):
+            await admin.fs.persist("/b/large", wait_s=5)
+        assert key_of("/b/large") not in objects
+        objects[key] = intact
+        del objects[key + CHECKSUMS_SUFFIX]
+        assert await admin.fs.read_bytes("/b/large") == data
+        await admin.fs.persist("/b/large", wait_s=60)
+        assert cluster.bucket.content(key_of("/b/large")) == data
+        await admin.fs.delete("/b/large")
+
+    Scripted(script).run()
+
+
+# --- costs -----------------------------------------------------------------------------------------------------------
+
+
+def test_a_small_file_is_written_through_with_five_calls() -> None:
+    """They are those of all processes together, whether the file is new or replaces one."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        for _ in range(20):  # until each worker knows the mount
+            await cluster.write(admin, "CACHE_THROUGH", "/b/0")
+        calls: set[Any] = set()
+        cluster.rpc.on_send = lambda kind, call: calls.add(call)
+        for overwrite in (False, True):
+            calls.clear()
+            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite)
+            names = Counter(call.name for call in calls if call.name not in set(PERIODIC) - {"getServiceVersion"})
+            assert names == Counter(["CreateFile", "PutFile", "GetUfsInfo", "CommitBlock", "CompleteFile"])
+            assert (await admin.fs.get_status(PATH)).in_alluxio_percentage == 100
+
+    Scripted(script).run()
