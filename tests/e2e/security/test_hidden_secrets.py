@@ -45,6 +45,10 @@ def test_secrets_are_used_but_not_shown(tmp_path: Path) -> None:
             fs.mount("/other", f"s3://{service.new_bucket()}/", properties=service.options | with_password)
             fs.write_bytes("/other/k", b"new", write_type="THROUGH")
             seen = {"table": str(fs.mount_table()), "status": str(fs.get_status("/other/k"))}
+            given = [f"--option={name}={value}" for name, value in (service.options | OPTIONS).items()]
+            for command, *words in (("mount", "/keyed", f"s3://{service.new_bucket()}/"), ("updateMount", "/keyed")):
+                seen[command] = servers.alluxio("fs", command, *given, *words).stderr
+                assert "Warning: fs.s3a.encryption.key has no effect" in seen[command]
             for uri, options in (("s3://missing/", with_password), (f"s3://id:{SECRET}/+@{bucket}/", {})):
                 with pytest.raises(AlluxioError) as caught:
                     fs.mount("/wrong", uri, properties=service.options | options)

@@ -17,7 +17,11 @@ _HOST_STYLE_ONLY = re.compile(r"\.aliyuncs\.com$|(?:^|\.)s3-(?:outposts|object-l
 
 
 def host_of(endpoint: str) -> str:
-    return (urlsplit(endpoint).hostname or "").rstrip(".")
+    """Return the host; "" for a malformed address, which the first request reports."""
+    try:
+        return (urlsplit(endpoint).hostname or "").rstrip(".")
+    except ValueError:
+        return ""
 
 
 def is_amazon_s3(endpoint: str) -> bool:
