@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import errno
+import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -13,7 +16,7 @@ pytestmark = pytest.mark.e2e
 
 
 def run(folder: Path) -> None:
-    """Write more than fits, at once and later; check who is blamed."""
+    """Write more than fits, at once and later, and then to a read-only disk; check who is blamed."""
     disk, large = folder / "disk", folder / "large"
     disk.mkdir()
     mount(disk, "1m")
@@ -28,6 +31,21 @@ def run(folder: Path) -> None:
         persisted = running.alluxio("fs", "persist", "--timeout", "8000", "/later")
         assert persisted.returncode == 1
         assert "The last attempt failed: Under storage refuses writes" in persisted.stdout + persisted.stderr
+        with running.file_system() as fs:
+            fs.delete("/later")
+            fs.write_bytes("/kept", b"", write_type="THROUGH")
+            subprocess.run(["mount", "-o", "remount,ro", str(disk)], check=True, timeout=10)
+            changes: list[Callable[[], object]] = [
+                lambda: fs.write_bytes("/new", b"x", write_type="CACHE_THROUGH"),
+                lambda: fs.create_directory("/folder", write_type="CACHE_THROUGH"),
+                lambda: fs.rename("/kept", "/moved"),
+                lambda: fs.set_attribute("/kept", mode=0o600),
+                lambda: fs.delete("/kept"),
+            ]
+            for change in changes:
+                with pytest.raises(PermissionError) as caught:
+                    change()
+                assert caught.value.errno == errno.EROFS
 
 
 @needs_mounts

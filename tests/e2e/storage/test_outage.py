@@ -314,7 +314,10 @@ def test_final_answers(
 def test_a_rename_that_may_not_delete_says_so(setting: Setting, s3: S3Server) -> None:
     """A user who believes that nothing has happened would pay for both copies."""
     bucket = setting.new_outage("kept").bucket
-    setting.service.answer(lambda one: bucket in one.path and "delete" in one.query, s3_error(403, "AccessDenied"))
+    setting.service.answer(
+        lambda one: bucket in one.path and ("delete" in one.query or one.method == "DELETE"),
+        s3_error(403, "AccessDenied"),
+    )
     with setting.cluster.file_system() as fs, pytest.raises(PermissionError, match="The copy moved is complete"):
         fs.rename("/kept/listed", "/kept/moved")
     assert {*KEYS, "moved/cached", "moved/cold"} <= set(s3.keys(bucket))
@@ -333,12 +336,13 @@ def test_refused_files_stay_and_are_persisted_later(setting: Setting, s3: S3Serv
             fs.write_bytes(f"/later/{key}", b"x", write_type="ASYNC_THROUGH")
         with pytest.raises(PermissionError, match="stays in the cache.*denies access"):
             fs.persist("/later/listed", wait_s=60)
+        job = setting.cluster.alluxio("job", "submit", "--type", "persist", "--src", "/later/listed")
+        assert job.returncode and "denies access" in job.stdout + job.stderr, job
         is_allowed.set()
         fs.persist("/later/listed", wait_s=60)
     assert keys <= set(s3.keys(bucket))
 
 
-@pytest.mark.full
 def test_final_answers_in_commands_and_jobs(setting: Setting) -> None:
     refusing(setting, "jobs", s3_error(403, "InvalidObjectState"))
     for words in ("cat /jobs/listed/cold", "distributedLoad /jobs/listed", "distributedCp /jobs/listed /thawed"):
@@ -346,7 +350,6 @@ def test_final_answers_in_commands_and_jobs(setting: Setting) -> None:
         assert outcome.returncode and "restore it" in outcome.stdout + outcome.stderr, outcome
 
 
-@pytest.mark.full
 @mounted.needs_fuse
 def test_final_answers_on_a_mount(setting: Setting, s3: S3Server, tmp_path: Path) -> None:
     """Programs skip their caches and lock files on EROFS, and fail on EACCES."""

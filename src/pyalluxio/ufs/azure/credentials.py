@@ -21,7 +21,7 @@ from urllib.parse import quote, unquote
 
 from pyalluxio.errors import ConfigurationError, StorageMisconfigured
 from pyalluxio.ufs.objects.object_errors import Place, without_secrets
-from pyalluxio.ufs.objects.tokens import STATIC_S, Send, Tokens, granted, login_reply, send_directly
+from pyalluxio.ufs.objects.tokens import STATIC_S, Fetch, Send, Tokens, granted, login_reply, send_directly
 
 RESOURCE = "https://storage.azure.com"  # in every cloud
 COMMAND_TIMEOUT_S = 60
@@ -76,7 +76,7 @@ def credentials_of(of_mount: Config, place: Place, send: Send) -> Credentials:
         case "sas_token":  # tools print it with or without a question mark, and quoted or not
             fields = (field.partition("=") for field in config["sas_token"].strip().lstrip("?").split("&") if field)
             return Credentials(sas="&".join(f"{name}={quote(unquote(text), safe='')}" for name, _, text in fields))
-    fetches = {
+    fetches: dict[str, Fetch] = {
         "fabric": partial(_of_fabric, config, send),
         "bearer_token": lambda: (config["token"], STATIC_S),
         "workload_identity": partial(_of_application, config, send, is_federated=True),

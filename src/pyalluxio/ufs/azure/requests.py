@@ -87,7 +87,7 @@ class AzureRequests:
             threads.shutdown(wait=False, cancel_futures=True)
 
     async def _in_thread(self, *arguments: Any) -> Any:
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self._ask, *arguments)
+        return await asyncio.get_running_loop().run_in_executor(self._threads, lambda: self._ask(*arguments))
 
     def _ask(
         self,

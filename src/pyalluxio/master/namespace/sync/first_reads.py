@@ -46,6 +46,7 @@ from pyalluxio.ufs.objects.unusual_keys import is_path
 from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest, LookUpResponse
 
+FAILURES_KEPT = 64
 LENGTHS_KEPT = 4
 MOUNTS_MAX = 1000
 
@@ -104,6 +105,7 @@ class FirstReads:
         self._trees = trees
         self._owner_of = owner_of
         self._lengths = Lengths()
+        self._failed: deque[str] = deque(maxlen=FAILURES_KEPT)  # objects whose GET has just failed
         self._uncommitted: dict[asyncio.Task[Any], str] = {}
 
     def note_early_reply(self, path: str, loading: asyncio.Task[Any]) -> None:
@@ -160,6 +162,7 @@ class FirstReads:
             request = LookUpRequest(blockId=first_block, lengthMax=length_max, withAttributes=reader.needs_attributes)
             reply = await self._ask(fetcher, request, mount_id, ufs_path)
             if reply.result == LookUpResponse.FAILED:
+                self._failed.append(ufs_path)
                 return None
             status = _status_of(reply, folder, paths.name(path))
             if status is None or not status.length_bytes:  # an empty object above other keys is a directory, too
@@ -196,6 +199,9 @@ class FirstReads:
 
         Raises:   StorageFailed.
         """
+        if ufs_path in self._failed:  # an archived one, for example, answers only a HEAD
+            self._failed.remove(ufs_path)
+            return None
         length_max = LOOKED_UP_BYTES_MAX if reader.is_whole else SMALL_BLOCK_BYTES_MAX
         version, ufs = fingerprint.parse(inode.ufs_fingerprint), self._bucket(mount_id)
         if len(inode.block_ids) != 1 or not 0 < inode.length_bytes <= length_max or not is_path(key_of(ufs_path)):
