@@ -7,7 +7,6 @@ continue on another master. Paths that are created, deleted or renamed meanwhile
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import islice
 
 from msgspec import Struct
 
@@ -17,6 +16,7 @@ from pyalluxio.journal.entries import LOST, PERSISTED
 from pyalluxio.master.jobs.file_parts import Block, FilePart
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, lookup
@@ -69,7 +69,7 @@ def read(
     found = entries(context, top, cursor)
     block_count = 0
     last = cursor
-    for _, (path, inode) in zip(range(INODES_MAX), found, strict=False):
+    for path, inode in StepBudget(INODES_MAX).take(found):
         if inode.is_directory:
             last = Cursor(path)
             if not may_list(context, inode):
@@ -113,7 +113,7 @@ def files(context: ReadContext, top: str, cursor: Cursor) -> Known:
     known = Known([], [])
     found = entries(context, top, cursor)
     last = cursor
-    for path, inode in islice(found, INODES_MAX):
+    for path, inode in StepBudget(INODES_MAX).take(found):
         last = Cursor(path)
         if not inode.is_directory:
             known.files.append((path, inode))

@@ -61,7 +61,7 @@ def _set_acl_at_once(context: OpContext, request: SetAclRequest, results: UfsRes
     run_at_once(set_acl.run(context, request), context)
 
 
-_RENAME_PERSISTING = Operation(rename.plan, rename.run_persisting, True)
+_RENAME_OF_TREES = Operation(rename.plan_in_parts, rename.run_in_chunks, True)
 # A long operation keeps its path locked until it is committed, so changes of one inode would need a batch each: 180 per
 # second, instead of several thousand that share batches.
 _SET_ATTRIBUTE_OF_ONE = Operation(set_attribute.plan, set_attribute.run_on_one, False)
@@ -82,8 +82,8 @@ def operation_of(request: ChangeRequest, *, is_secure: bool = False) -> Operatio
 
     Changes of a single inode are not long.
     """
-    if isinstance(request, RenameRequest) and request.persist:
-        return _RENAME_PERSISTING
+    if isinstance(request, RenameRequest) and rename.may_walk_trees(request):
+        return _RENAME_OF_TREES
     if isinstance(request, SetAttributeRequest) and not _may_reach_below(request, is_secure=is_secure):
         return _SET_ATTRIBUTE_OF_ONE
     if isinstance(request, SetAclRequest) and not request.recursive:

@@ -9,6 +9,7 @@ from pyalluxio.errors import FileDoesNotExist
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
@@ -68,7 +69,8 @@ def page(context: ReadContext, request: KeysRequest, *, upto: str | None, loads_
         return context.terms.names_in(paths.join(request.path, at[:-1]) if at else request.path)
 
     walk = KeyOrderWalk(context.tx, top.id, after, recursive=request.recursive, names_in=names_in)
-    for _ in range(EXAMINED_MAX):
+    budget = StepBudget(EXAMINED_MAX)
+    while not budget.is_spent:
         following = walk.next()
         if following is None or not following[0].startswith(prefix) or (upto is not None and following[0] > upto):
             found.next = rest
@@ -76,6 +78,7 @@ def page(context: ReadContext, request: KeysRequest, *, upto: str | None, loads_
         if len(found.entries) >= request.count_max:
             break
         after, inode = following
+        budget.charge(after)
         if inode.name.endswith(".tmp") and paths.is_temporary(inode.name):
             after += LAST if inode.is_directory else ""
             continue

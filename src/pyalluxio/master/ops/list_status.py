@@ -6,6 +6,7 @@ so paths that are created or deleted meanwhile may or may not be seen, but no ot
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import Any
 
 from msgspec import Struct, field
@@ -15,10 +16,10 @@ from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import info_of
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
-from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import ancestors, children, lookup, path_of
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.tx import EDGES, INODES
 
 PAGE_INFOS = 1000  # read in one step of the loop
 
@@ -68,7 +69,7 @@ class Page(Struct):
 
 
 def page(context: ReadContext, request: ListRequest, cursor: Cursor | None = None, count_max: int = PAGE_INFOS) -> Page:
-    """Return the next `count_max` infos of a listing; without a cursor, its first.
+    """Return the infos of one step, at most `count_max` and perhaps none; without a cursor, the first ones.
 
     Raises:  AccessDenied: READ on the path, or EXECUTE on the directory unless recursive; FileDoesNotExist;
              InvalidPath; SafeMode.
@@ -78,12 +79,12 @@ def page(context: ReadContext, request: ListRequest, cursor: Cursor | None = Non
         if cursor is None:
             return Page([of_file])
     result = Page()
-    result.cursor = _walk(context, request, list(cursor), result.infos, count_max, "")
+    result.cursor, _ = _walk(context, request, list(cursor), result.infos, count_max, "", StepBudget(count_max))
     return result
 
 
-def partial(context: ReadContext, request: PartialListRequest) -> PartialList:
-    """Return one batch of a listing, from the offset that the request names.
+def partial(context: ReadContext, request: PartialListRequest) -> Generator[None, ReadContext, PartialList]:
+    """Return one batch of a listing, from the offset that the request names; it yields between steps.
 
     If the offset is the path itself or above it, the listing starts at the beginning.
 
@@ -110,14 +111,17 @@ def partial(context: ReadContext, request: PartialListRequest) -> PartialList:
         stack = _after_inode(context, request, started[0], request.offset_id, prefix)
     elif request.start_after:
         stack = _after_path(context, request, started[0], request.start_after)
-    skipped: list[Any] = []
-    if request.offset_count:
-        rest = _walk(context, request, stack, skipped, request.offset_count, prefix, exclude_mount_info=True)
-        stack = list(rest or ())
     infos: list[Any] = []
+    to_skip = max(0, request.offset_count or 0)
     limit = (1 << 62) if request.batch_size is None else request.batch_size
-    rest = _walk(context, request, stack, infos, limit, prefix) if stack else None
-    return PartialList(infos, rest is not None, count)
+    while True:
+        rest, is_full = _walk(context, request, stack, infos, to_skip + limit, prefix, StepBudget(PAGE_INFOS))
+        skipped_count = min(to_skip, len(infos))
+        del infos[:skipped_count]
+        to_skip -= skipped_count
+        if rest is None or is_full:
+            return PartialList(infos, is_full, count)
+        stack, context = list(rest), (yield)
 
 
 def _start(context: ReadContext, request: ListRequest) -> tuple[Cursor | None, Any]:
@@ -144,18 +148,20 @@ def _walk(
     infos: list[Any],
     count_max: int,
     prefix: str,
-    *,
-    exclude_mount_info: bool = False,
-) -> Cursor | None:
-    """Append up to `count_max` infos; return where to continue, None if no match follows."""
+    budget: StepBudget,
+) -> tuple[Cursor | None, bool]:
+    """Append infos for one step; return where to continue, None at the end, and whether more than `count_max` match."""
     tx = context.tx
-    without_mounts = request.exclude_mount_info or exclude_mount_info
     is_limited = bool(context.terms.paths)
     while stack:
         frame = stack.pop()
         after = frame.after
-        for name, child_id in children(tx, frame.directory_id, after):
-            if (name == after and after) or (name.endswith(".tmp") and paths.is_temporary(name)):
+        for name, child_id in children(tx, frame.directory_id, after and after + "\0"):
+            if budget.is_spent:
+                return (*stack, Frame(frame.directory_id, frame.path, after)), False
+            before, after = after, name
+            budget.charge(frame.path)
+            if name.endswith(".tmp") and paths.is_temporary(name):
                 continue  # a temporary file gets another name when it is complete
             path = paths.join(frame.path, name)
             is_listed, is_entered = _fits(path, request.path, prefix) if prefix else (True, True)
@@ -166,10 +172,8 @@ def _walk(
                 continue
             if is_listed:
                 if len(infos) >= count_max:
-                    stack.append(Frame(frame.directory_id, frame.path, after))
-                    return tuple(stack)
-                infos.append(info_of(context, child, path, exclude_mount_info=without_mounts))
-            after = name
+                    return (*stack, Frame(frame.directory_id, frame.path, before)), True
+                infos.append(info_of(context, child, path, exclude_mount_info=request.exclude_mount_info))
             if (
                 request.recursive
                 and is_entered
@@ -179,7 +183,7 @@ def _walk(
                 stack.append(Frame(frame.directory_id, frame.path, name))
                 stack.append(Frame(child_id, path, ""))
                 break
-    return None
+    return None, False
 
 
 def _to_enter(context: ReadContext) -> int:
@@ -214,7 +218,7 @@ def _after_inode(
         raise FileDoesNotExist(f'Inode {inode_id} is no longer a direct child of "{request.path}".')
     if prefix and not paths.relative(path_of(context.tx, inode), request.path).startswith(prefix):
         raise InvalidArgument(f'Inode {inode_id} is not under the prefix "{prefix}".')
-    return _stack_after(context, request, top, [node.name for node in below], inode)
+    return _stack_after(context, request, top, [node.name for node in below])
 
 
 def _ids_above(context: ReadContext, top: Frame) -> list[int]:
@@ -235,7 +239,7 @@ def _after_path(context: ReadContext, request: PartialListRequest, top: Frame, s
     names = _names_below(rest)
     if not names:
         return [top]
-    return _stack_after(context, request, top, names, None)
+    return _stack_after(context, request, top, names)
 
 
 def _is_above(text: str, path: str) -> bool:
@@ -269,17 +273,16 @@ def _names_below(text: str) -> list[str]:
     return names
 
 
-def _stack_after(
-    context: ReadContext, request: PartialListRequest, top: Frame, names: list[str], last: Inode | None
-) -> list[Frame]:
+def _stack_after(context: ReadContext, request: PartialListRequest, top: Frame, names: list[str]) -> list[Frame]:
     stack: list[Frame] = []
     directory_id, path = top.directory_id, top.path
-    for depth, name in enumerate(names):
+    for name in names:
         stack.append(Frame(directory_id, path, name))
         if not request.recursive:
             return stack
         path = paths.join(path, name)
-        inode = lookup(context.tx, path).inode if last is None or depth < len(names) - 1 else last
+        child_id = context.tx.get(EDGES, (directory_id, name))
+        inode = None if child_id is None else context.tx.get(INODES, child_id)
         if inode is None or not inode.is_directory or not checks.may(context, inode, _to_enter(context)):
             return stack
         directory_id = inode.id

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Generator, Mapping
-from itertools import islice
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
-from pyalluxio.ids import ROOT_INODE_ID, block_id, container_id
+from pyalluxio.ids import ROOT_INODE_ID, SEQUENCE_MAX, block_id, container_id, sequence_number
 from pyalluxio.journal.entries import (
     PERSISTED,
     BlockInfoEntry,
@@ -28,12 +27,12 @@ from pyalluxio.master.ops import pin_quotas
 from pyalluxio.master.ops.checks import may
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import persist_ancestors
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.stored_permissions import loaded_acl, shared_mode
-from pyalluxio.master.ops.tree_walk import CHUNK_INODES
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.inode import BLOCKS_MAX, NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
-from pyalluxio.master.state.inode_tree import children, lookup
+from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri
 from pyalluxio.master.state.tx import BLOCKS
@@ -42,6 +41,7 @@ from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
 FILE_MODE = 0o644
 # Clients cannot name these in a request: the rest of the path would be parsed as a query or as another component.
 _UNSPEAKABLE = re.compile(r"[/\\?\0]")
+SEARCHED_AT_ONCE = 250  # paths of one step
 
 
 class FoundStatus(Struct, frozen=True, gc=False):
@@ -170,20 +170,27 @@ def mark_stored(context: OpContext, directory: Inode, path: str) -> None:
 # --- the children of a directory -----------------------------------------------------------------------------------
 
 
-def subdirectories(context: ReadContext, path: str) -> Generator[None, ReadContext, list[str]]:
-    """Return the directories in a directory, none if it was deleted; it yields between pages."""
+def directories_to_load(context: ReadContext, path: str, *, always: bool) -> Generator[None, ReadContext, list[str]]:
+    """Return the topmost directories below a path whose children were never loaded; it yields between steps.
+
+    always  none counts as loaded, so these are the directories in the path itself
+    """
+    top, budget = inode_at(context.tx, path), StepBudget(SEARCHED_AT_ONCE)
     found: list[str] = []
-    first = ""
-    while True:
-        directory = lookup(context.tx, path).inode
-        if directory is None or not directory.is_directory:
-            return found
-        page = list(islice(children(context.tx, directory.id, first), CHUNK_INODES))
-        found += [paths.join(path, name) for name, child_id in page if inode_of(context.tx, child_id).is_directory]
-        if len(page) < CHUNK_INODES:
-            return found
-        first = page[-1][0] + "\0"
-        context = yield
+    waiting = [] if top is None else [(top.id, path, "")]  # directories, and the names to continue with
+    while waiting:
+        directory_id, directory, first = waiting.pop()
+        if budget.must_yield_before(directory):
+            context = yield
+        for name, child_id in budget.take(children(context.tx, directory_id, first)):
+            if sequence_number(child_id) != SEQUENCE_MAX:  # only ids of files end with it
+                if always or not inode_of(context.tx, child_id).direct_children_loaded:
+                    found.append(paths.join(directory, name))
+                else:
+                    waiting.append((child_id, paths.join(directory, name), ""))
+            if budget.is_spent:
+                waiting.append((directory_id, directory, name + "\0"))
+    return found
 
 
 def problem_of(name: str, status: FoundStatus, options: LoadOptions) -> str | None:

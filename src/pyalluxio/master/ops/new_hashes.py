@@ -17,6 +17,7 @@ from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
 from pyalluxio.master.ops import older_version
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.object_attributes import is_stored
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.sync_tree import WRITTEN_AT_ONCE
 from pyalluxio.master.ops.ufs_steps import NewHash
@@ -27,11 +28,13 @@ from pyalluxio.ufs import fingerprint as fingerprints
 
 def record(context: OpContext, path: str, hashes: Sequence[NewHash]) -> Chunks[None]:
     """Update the files at or below a locked path, which the storage has renamed and the namespace not yet."""
-    for index, new in enumerate(hashes):
-        if index and not index % WRITTEN_AT_ONCE:
+    budget = StepBudget(WRITTEN_AT_ONCE)
+    for new in hashes:
+        file = paths.join(path, new.name) if new.name else path
+        if budget.must_yield_before(file):
             context = yield
         with suppress(InvalidPath):  # the name of an object may be no path here
-            inode = lookup(context.tx, paths.join(path, new.name) if new.name else path).inode
+            inode = lookup(context.tx, file).inode
             if inode is not None and not inode.is_directory:
                 _record(context, inode, new)
 

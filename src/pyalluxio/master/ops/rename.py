@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from itertools import islice
 
 from msgspec import Struct
@@ -20,7 +21,7 @@ from pyalluxio.journal.entries import (
 from pyalluxio.master.ops import checks, create_path, delete, hidden_files, lost_files, older_version
 from pyalluxio.master.ops.complete_file import schedule_persist
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
-from pyalluxio.master.ops.tree_walk import for_each_below
+from pyalluxio.master.ops.tree_walk import TreeWalk, for_each_below
 from pyalluxio.master.ops.ufs_steps import (
     NO_RESULTS,
     DeleteFile,
@@ -83,8 +84,29 @@ class _Checked(Struct):
     replaced: Inode | None  # the inode that the rename overwrites
 
 
-def plan(context: ReadContext, request: RenameRequest) -> tuple[UfsStep, ...]:
+def may_walk_trees(request: RenameRequest) -> bool:
+    """Return whether a rename persists or replaces whole directories, and needs `plan_in_parts` and `run_in_chunks`."""
+    return request.persist or (request.s3_overwrite and not request.replaces_file)
+
+
+def plan_in_parts(context: ReadContext, request: RenameRequest) -> Generator[None, ReadContext, tuple[UfsStep, ...]]:
+    """Plan a rename that may replace a directory; it yields between steps, and both paths must be locked."""
+    known = {""}
+
+    def note(context: ReadContext, path: str, inode: Inode) -> None:
+        if inode.is_directory or not hidden_files.may_hide(inode):
+            known.add(paths.relative(path, request.new_path))
+
+    checked = None if context.is_done(request.operation_id) else _check(context, request)
+    if checked is not None and checked.replaced is not None and _deletes_in_ufs(context, checked, request):
+        context = yield from for_each_below(context, checked.replaced, request.new_path, note)
+    return plan(context, request, frozenset(known))
+
+
+def plan(context: ReadContext, request: RenameRequest, known: frozenset[str] = frozenset()) -> tuple[UfsStep, ...]:
     """Check, and return the steps on the under storage: none for a source that is not persisted.
+
+    known  what the storage may have below a directory that is replaced, relative to it
 
     Raises:  like `run`.
     """
@@ -95,7 +117,7 @@ def plan(context: ReadContext, request: RenameRequest) -> tuple[UfsStep, ...]:
         return ()
     mounts = context.mounts
     steps: list[UfsStep] = []
-    replaced = _replaced_in_ufs(context, checked, request)
+    replaced = _replaced_in_ufs(context, checked, request, known)
     if replaced is not None and not older_version.is_stored(checked.inode):
         steps.append(replaced)
     if older_version.is_stored(checked.inode):
@@ -161,7 +183,7 @@ def known_by(context: ReadContext, path: str) -> tuple[StoredFile, ...]:
 
 
 def _replaced_in_ufs(
-    context: ReadContext, checked: _Checked, request: RenameRequest
+    context: ReadContext, checked: _Checked, request: RenameRequest, known: frozenset[str]
 ) -> DeleteFile | DeleteKnownDirectory | None:
     """Return the step that deletes the overwritten path in the under storage; None if it is not there."""
     replaced, path = checked.replaced, request.new_path
@@ -170,11 +192,6 @@ def _replaced_in_ufs(
     ufs_path, mount = context.mounts.resolve(path)
     if not replaced.is_directory:
         return DeleteFile(path, ufs_path, mount.mount_id)
-    known = frozenset(
-        below[len(path) + 1 :]
-        for below, inode in children_first(context.tx, replaced, path)
-        if inode.is_directory or not hidden_files.may_hide(inode)
-    )
     return DeleteKnownDirectory(path, ufs_path, mount.mount_id, known)
 
 
@@ -203,7 +220,7 @@ def run(context: OpContext, request: RenameRequest, results: UfsResults = NO_RES
     Raises:  AccessDenied; FileDoesNotExist: source, or the target's parent; InvalidPath; FileAlreadyExists;
              FileReplaced; StalePlan.
     """
-    assert not request.persist, "run_persisting handles requests to persist"
+    assert not request.persist, "run_in_chunks handles requests to persist"
     _run(context, request, results)
     moved = results.by_path.get(request.path)
     if moved is None or (inode := inode_at(context.tx, request.new_path)) is None:
@@ -211,11 +228,11 @@ def run(context: OpContext, request: RenameRequest, results: UfsResults = NO_RES
     return fingerprint.is_same_content(inode.ufs_fingerprint, moved.fingerprint)
 
 
-def run_persisting(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> Chunks[None]:
-    """Rename the path, and queue every file in it that is not persisted; both paths must be locked.
+def run_in_chunks(context: OpContext, request: RenameRequest, results: UfsResults = NO_RESULTS) -> Chunks[None]:
+    """Rename the path, with `persist` queueing its files that are not persisted; both paths must be locked.
 
-    The files are queued first, in chunks, and the rename with the operation id comes last: if a client repeats the call
-    after a fail-over, either all of it was done, or the rename was not.
+    First the files are queued, and a directory to replace is emptied. The rename with the operation id comes last: if a
+    client repeats the call after a fail-over, either all of it was done, or the rename was not.
 
     Raises:  like `run`.
     """
@@ -232,9 +249,16 @@ def run_persisting(context: OpContext, request: RenameRequest, results: UfsResul
         if not inode.is_directory and inode.persistence_state == NOT_PERSISTED:
             schedule_persist(context, inode, request.new_path + path[length:], 0)
 
-    queue(context, request.path, top)
-    if top.is_directory:
+    if request.persist:
+        queue(context, request.path, top)
         context = yield from for_each_below(context, top, request.path, queue)
+    if checked.replaced is not None:
+        walk = TreeWalk(checked.replaced, request.new_path, children_first=True)
+        while not walk.is_done:
+            for path, inode in walk.take(context.tx):
+                delete.remove_inode(context, inode, path)
+            if not walk.is_done:
+                context = yield
     _run(context, request, results)
 
 
@@ -248,8 +272,8 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
     inode, target = checked.inode, checked.target
     parents = _check_results(context, checked, request, results)
     if checked.replaced is not None:
-        for path, node in list(children_first(context.tx, checked.replaced, request.new_path)):
-            delete.remove_inode(context, node, path)
+        assert not checked.replaced.child_count, "run_in_chunks has emptied it"
+        delete.remove_inode(context, checked.replaced, request.new_path)
     parent = require(target.inodes[len(target.names) - 1], f'The parent of "{request.new_path}"')
     context.emit(
         RenameEntry(

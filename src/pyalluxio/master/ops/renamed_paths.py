@@ -7,7 +7,6 @@ show, but that no request can open or delete.
 from __future__ import annotations
 
 from collections.abc import Generator
-from itertools import islice
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
@@ -17,6 +16,7 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.create_file import NAME_BYTES_MAX, PATH_BYTES_MAX, check_storable
 from pyalluxio.master.ops.rename import RenameRequest
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.inode_tree import children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -64,14 +64,13 @@ def check(context: ReadContext, request: RenameRequest) -> Generator[None, ReadC
     safe_characters = (PATH_BYTES_MAX - len(ufs_path.encode())) // 4 + len(request.new_path)
     checks_storage = gets_more_bytes and is_local(mount.ufs_uri)
     waiting = [(top.id, request.new_path, "")]  # directories, their new paths, and the names to continue with
-    room = PAGE_NAMES
+    budget = StepBudget(PAGE_NAMES)
     while waiting:
         directory_id, directory_path, first = waiting.pop()
-        page = list(islice(children(context.tx, directory_id, first), PAGE_NAMES))
-        if len(page) == PAGE_NAMES:
-            waiting.append((directory_id, directory_path, page[-1][0] + "\0"))
+        if budget.must_yield_before(directory_path):
+            context = yield
         is_too_deep = gets_deeper and directory_path.count("/") >= paths.PARTS_MAX
-        for name, child_id in page:
+        for name, child_id in children(context.tx, directory_id, first):
             path = paths.join(directory_path, name)
             if is_too_deep or (gets_longer and len(path) > paths.CHARACTERS_MAX):
                 raise InvalidPath(
@@ -84,6 +83,7 @@ def check(context: ReadContext, request: RenameRequest) -> Generator[None, ReadC
             is_long = checks_storage and len(path) > safe_characters
             if is_long and inode_of(context.tx, child_id).persistence_state != NOT_PERSISTED:
                 check_storable(context, path)
-        room -= len(page) + 1
-        if room <= 0:
-            context, room = (yield), PAGE_NAMES
+            budget.charge(path)
+            if budget.is_spent:
+                waiting.append((directory_id, directory_path, name + "\0"))
+                break

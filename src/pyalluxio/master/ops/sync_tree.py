@@ -8,6 +8,7 @@ listing: nothing is deleted because of a listing alone.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from typing import cast
 
@@ -23,6 +24,7 @@ from pyalluxio.master.ops.key_folders import BOOKKEEPING
 from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.object_attributes import are_outdated_by
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_metadata import Change, decide
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
@@ -141,9 +143,8 @@ class _Comparison:
         walk = KeyOrderWalk(context.tx, top.id, after, recursive=area.recursive)
         found, upto = part.found, part.upto
         here = walk.next()
-        left = COMPARED_AT_ONCE
-        while left > 0:
-            left -= 1
+        budget = StepBudget(COMPARED_AT_ONCE)
+        while not budget.is_spent:
             if here is not None and upto is not None and here[0] > upto:
                 here = None
             there = found[self._index] if self._index < len(found) else None
@@ -161,11 +162,13 @@ class _Comparison:
                 at, status = there
                 self._index += 1
             self._last = at
+            budget.charge(at)
             if not at.startswith(self._hidden):
                 self._leave(at)
                 self._compare(at, inode, status)
+                left = max(0, budget.left)
                 if inode is not None and status is not None and (count := self._skip_unchanged(context, inode, left)):
-                    left -= max(count, SKIPPED_MIN)
+                    budget.left -= max(count, SKIPPED_MIN)
                     walk = KeyOrderWalk(context.tx, top.id, self._last, recursive=area.recursive)
             if inode is not None:
                 if inode.is_directory and area.recursive and not at.startswith(self._hidden):
@@ -263,11 +266,10 @@ def begun_at_end(context: ReadContext, area: Area, part: Part, is_touched: Calla
     is_touched  whether a path may have changed since the storage was listed
     """
     assert part.upto is not None
-    return tuple(
-        inode_id
-        for at, inode_id in _unlisted_above(context, area, part.upto)
-        if (not part.after or at > part.after or inode_id in part.begun) and not is_touched(path_of(area, at))
-    )
+    above = _unlisted_above(context, area, part.upto)
+    # Everything below a touched directory counts as touched, and each test walks a whole path.
+    untouched = above[: bisect_left(above, True, key=lambda each: is_touched(path_of(area, each[0])))]
+    return tuple(inode_id for at, inode_id in untouched if not part.after or at > part.after or inode_id in part.begun)
 
 
 def _unlisted_above(context: ReadContext, area: Area, position: str) -> list[tuple[str, int]]:
@@ -304,15 +306,14 @@ def apply(
     is_touched  whether a path may have changed since the storage was listed
     """
     applied = Applied()
-    for start in range(0, len(differences), WRITTEN_AT_ONCE):
-        if start:
-            context = yield
-        chunk = _Chunk(context, area, options, is_touched, applied)
-        for difference in differences[start : start + WRITTEN_AT_ONCE]:
-            if difference.found is None:
-                chunk.mark_listed(difference.at)
-            else:
-                chunk.apply(difference.at, difference.found)
+    chunk, budget = _Chunk(context, area, options, is_touched, applied), StepBudget(WRITTEN_AT_ONCE)
+    for difference in differences:
+        if budget.must_yield_before(path_of(area, difference.at)):
+            chunk = _Chunk((yield), area, options, is_touched, applied)
+        if difference.found is None:
+            chunk.mark_listed(difference.at)
+        else:
+            chunk.apply(difference.at, difference.found)
     return applied
 
 

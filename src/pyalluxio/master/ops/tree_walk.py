@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -47,11 +48,11 @@ class TreeWalk:
         return [frame.directory_id for frame in self._stack]
 
     def take(self, tx: ReadTx, count_max: int = CHUNK_INODES) -> list[tuple[str, Inode]]:
-        """Return the next paths and inodes; the tree must not change while this runs, but may change afterwards."""
+        """Return the paths and inodes of one step; the tree must not change while this runs, but may afterwards."""
         taken: list[tuple[str, Inode]] = []
-        stack = self._stack
+        stack, budget = self._stack, StepBudget(count_max)
         names = [children(tx, frame.directory_id, frame.next_name) for frame in stack]
-        while stack and len(taken) < count_max:
+        while stack and not budget.is_spent:
             frame = stack[-1]
             child_name, child_id = next(names[-1], ("", 0))
             if not child_name:
@@ -59,6 +60,7 @@ class TreeWalk:
                 names.pop()
                 if self._children_first and stack:
                     taken.append((frame.path, inode_of(tx, frame.directory_id)))
+                    budget.charge(frame.path)
                 continue
             frame.next_name = child_name + "\0"
             child = inode_of(tx, child_id)
@@ -69,6 +71,7 @@ class TreeWalk:
                 if self._children_first:
                     continue
             taken.append((path, child))
+            budget.charge(path)
         # Saves a further chunk that would only find the end of the walk.
         if not self._children_first:
             while stack and next(children(tx, stack[-1].directory_id, stack[-1].next_name), None) is None:

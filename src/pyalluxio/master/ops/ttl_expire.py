@@ -11,6 +11,7 @@ from pyalluxio.master.ops import free
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.free import FreeRequest, FreeResult
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import ttl
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -45,13 +46,15 @@ def due(
     its turn; that is not a failure.
     """
     found: list[Due] = []
-    for looked_at, key in enumerate(ttl.due(context.tx, context.now_ms, start)):
-        if looked_at >= count_max:
+    budget = StepBudget(count_max)
+    for key in ttl.due(context.tx, context.now_ms, start):
+        if budget.is_spent:
             return found, key
         _, inode_id = key
         if inode_id not in skipped:
             inode = inode_of(context.tx, inode_id)
             found.append(_due(context, inode))
+        budget.charge("" if inode_id in skipped else found[-1].path)
     return found, None
 
 

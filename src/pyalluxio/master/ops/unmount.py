@@ -18,6 +18,7 @@ from pyalluxio.journal.entries import (
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
 from pyalluxio.master.ops.delete import remove_inode
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.tree_walk import CHUNK_INODES, TreeWalk
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -76,7 +77,7 @@ def check_persisted(context: OpContext, mount: MountInfo) -> Chunks[OpContext]:
     Raises:  NotPersistedYet.
     """
     count, first = 0, ""
-    after = -1
+    after, budget = -1, StepBudget(CHUNK_INODES)
     while True:
         page = [file_id for file_id, _ in islice(context.tx.scan(TO_BE_PERSISTED, after + 1), CHUNK_INODES)]
         for file_id in page:
@@ -86,6 +87,8 @@ def check_persisted(context: OpContext, mount: MountInfo) -> Chunks[OpContext]:
             path = path_of(context.tx, inode)
             if paths.is_below(path, mount.path):
                 count, first = count + 1, first or path
+            if budget.must_yield_before(path):
+                context = yield
         if len(page) < CHUNK_INODES:
             break
         after = page[-1]

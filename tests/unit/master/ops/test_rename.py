@@ -77,11 +77,11 @@ def test_same_path_does_nothing(namespace: Namespace) -> None:
     assert namespace.emitted == []
 
 
-@pytest.mark.parametrize("operation", [rename.run, rename.run_persisting])
+@pytest.mark.parametrize("operation", [rename.run, rename.run_in_chunks])
 def test_same_path_is_answered_as_done_when_it_is_repeated(namespace: Namespace, operation: Any) -> None:
     """The file may be deleted before the client, whose first answer was lost, asks again."""
     tree(namespace)
-    persist = operation is rename.run_persisting
+    persist = operation is rename.run_in_chunks
     request = RenameRequest("/d/f", "/d/f", persist=persist, operation_id=OperationId(1, 1))
     namespace.run(operation, request)
     namespace.run(rename.run, RenameRequest("/d/f", "/d/gone"))
@@ -137,7 +137,7 @@ def test_s3_overwrite_replaces_the_target(namespace: Namespace) -> None:
     """S3 has no rename error: the proxy's upload replaces what is there, blocks included."""
     tree(namespace)
     namespace.completed_file("/d/old/x", [10])
-    namespace.run(rename.run, RenameRequest("/d/f", "/d/old", s3_overwrite=True))
+    namespace.run(rename.run_in_chunks, RenameRequest("/d/f", "/d/old", s3_overwrite=True))
     assert not namespace.status("/d/old").is_directory
 
 
@@ -149,10 +149,10 @@ def test_s3_overwrite_of_a_persisted_target_needs_its_deletion(namespace: Namesp
     request = RenameRequest("/d/f", "/d/g", s3_overwrite=True, persist=True)
     assert namespace.ask(rename.plan, request) == (DeleteFile("/d/g", "/ufs/d/g", 1),)
     with pytest.raises(Unknown, match="read-only"):
-        namespace.run(rename.run_persisting, request, UfsResults({"/d/g": StepResult(error="read-only")}))
+        namespace.run(rename.run_in_chunks, request, UfsResults({"/d/g": StepResult(error="read-only")}))
     assert namespace.emitted == []
     assert namespace.status("/d/g").file_id == target.file_id
-    namespace.run(rename.run_persisting, request, UfsResults({"/d/g": StepResult()}))
+    namespace.run(rename.run_in_chunks, request, UfsResults({"/d/g": StepResult()}))
     assert namespace.status("/d/g").file_id != target.file_id
 
 
@@ -164,7 +164,7 @@ def test_s3_overwrite_of_a_directory_names_what_is_known_in_it(namespace: Namesp
         namespace.emit(UpdateInodeEntry(info.file_id, persistence_state=PERSISTED))
     wanted = DeleteKnownDirectory("/d", "/ufs/d", 1, frozenset({"", "e", "e/f"}))
     request = RenameRequest("/f", "/d", s3_overwrite=True, persist=True)
-    assert namespace.ask(rename.plan, request) == (wanted,)
+    assert namespace.ask(rename.plan_in_parts, request) == (wanted,)
     namespace.emit(UpdateInodeEntry(namespace.status("/f").file_id, persistence_state=PERSISTED))
     assert namespace.ask(rename.plan, request) == (Rename("/f", "/ufs/f", "/d", "/ufs/d", 1, False, wanted),)
 
@@ -173,7 +173,7 @@ def test_s3_overwrite_of_a_directory_names_what_is_known_in_it(namespace: Namesp
 def test_s3_overwrite_of_a_directory_that_holds_the_source(namespace: Namespace, persist: bool) -> None:
     """Deleting it would delete what is renamed: the master died of it, and so did the next, for clients ask again."""
     namespace.completed_file("/d/e/f", [10])
-    operation = rename.run_persisting if persist else rename.run
+    operation = rename.run_in_chunks if persist else rename.run
     for path in ("/d/e", "/d"):
         with pytest.raises(InvalidPath, match="which contains it"):
             namespace.run(operation, RenameRequest("/d/e/f", path, s3_overwrite=True, persist=persist))
@@ -200,7 +200,7 @@ def test_persist_queues_every_file_that_is_not_persisted(namespace: Namespace) -
     done = namespace.file("/t/done")
     namespace.emit(UpdateInodeEntry(done.file_id, persistence_state=PERSISTED))
     request = RenameRequest("/t", "/u", persist=True, operation_id=OperationId(3, 3))
-    namespace.run(rename.run_persisting, request)
+    namespace.run(rename.run_in_chunks, request)
     assert isinstance(namespace.emitted[-1], RenameEntry)
     ids = [namespace.status(path).file_id for path in ("/u/a", "/u/b/c")]
     assert namespace.effects == [
@@ -209,14 +209,14 @@ def test_persist_queues_every_file_that_is_not_persisted(namespace: Namespace) -
     ]
     assert namespace.status("/u/a").persistence_state == TO_BE_PERSISTED
     assert namespace.status("/u/done").persistence_state == PERSISTED
-    namespace.run(rename.run_persisting, request)
+    namespace.run(rename.run_in_chunks, request)
     assert namespace.emitted == []
 
 
 def test_persist_of_one_file(namespace: Namespace) -> None:
     """The same for what is renamed itself."""
     info = namespace.file("/f")
-    namespace.run(rename.run_persisting, RenameRequest("/f", "/g", persist=True))
+    namespace.run(rename.run_in_chunks, RenameRequest("/f", "/g", persist=True))
     assert namespace.effects == [PersistFile(info.file_id, 0), Moved(info.file_id, 0, "f")]
     assert namespace.status("/g").persistence_state == TO_BE_PERSISTED
 
@@ -225,7 +225,7 @@ def test_a_refused_rename_persists_nothing(namespace: Namespace) -> None:
     """The target exists: the caller gets an error, and nothing is changed."""
     tree(namespace)
     with pytest.raises(FileAlreadyExists):
-        namespace.run(rename.run_persisting, RenameRequest("/d", "/e", persist=True))
+        namespace.run(rename.run_in_chunks, RenameRequest("/d", "/e", persist=True))
     assert namespace.emitted == []
 
 

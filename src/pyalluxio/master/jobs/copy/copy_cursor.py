@@ -12,6 +12,7 @@ from pyalluxio.master.jobs.copy.file_job import File, PieceKind
 from pyalluxio.master.jobs.cursor import INODES_MAX, Cursor, entries, may_list
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import READ
 from pyalluxio.master.state.inode import Inode
 
@@ -45,7 +46,7 @@ def read(
     page = Page([])
     found = entries(context, source, cursor)
     last = cursor
-    for _, (path, inode) in zip(range(INODES_MAX), found, strict=False):
+    for path, inode in StepBudget(INODES_MAX).take(found):
         last = Cursor(path)
         if paths.is_temporary(path):
             continue  # it is being written, and gets its name later

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from itertools import islice
 
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops import checks, older_version
 from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
@@ -37,6 +38,7 @@ class Consistency:
         self._master = master
         self._metadata = metadata
         self._user = ""
+        self._budget = LoopBudget()
 
     async def check(self, user: str, path: str, descendants: Descendants, *, lists_unknown: bool) -> Difference:
         """Compare a path with its storage, and `descendants` of it; the results are sorted.
@@ -67,7 +69,7 @@ class Consistency:
         self, found: Difference, directory: str, descendants: Descendants, *, lists_unknown: bool
     ) -> list[str]:
         """Compare the children of a directory; return the directories that match."""
-        if not self._may_list(directory):
+        if not await self._may_list(directory):
             return []
         there = {status.name: status for status in await self._metadata.listing_of(directory)}
         matching = []
@@ -81,7 +83,10 @@ class Consistency:
             elif child.is_directory:
                 matching.append(child_path)
         if lists_unknown:
-            found.differing += [paths.join(directory, name) for name in there if not paths.is_temporary(name)]
+            for name in there:
+                await self._budget.spend(name)
+                if not paths.is_temporary(name):
+                    found.differing.append(paths.join(directory, name))
         return matching
 
     async def _add(self, found: Difference, path: str, inode: Inode, descendants: Descendants) -> None:
@@ -95,15 +100,16 @@ class Consistency:
         pending = [path]
         while pending:
             directory = pending.pop()
-            if not self._may_list(directory):
+            if not await self._may_list(directory):
                 continue
             async for name, child in self._children(directory):
                 found.differing.append(paths.join(directory, name))
                 if child.is_directory:
                     pending.append(found.differing[-1])
 
-    def _may_list(self, path: str) -> bool:
+    async def _may_list(self, path: str) -> bool:
         """Return whether the names in a directory may be reported; only secure mode looks below the top."""
+        await self._budget.spend(path)
         if not self._master.settings.is_secure:
             return True
         with self._master.view(self._user) as context:
@@ -114,17 +120,18 @@ class Consistency:
         """Yield the children of a directory; other calls may run in between."""
         first, is_more = "", True
         while is_more:
+            budget = StepBudget(PAGE_INODES)
             with self._master.view() as context:
                 directory = lookup(context.tx, path).inode
                 if directory is None or not directory.is_directory:
                     return  # deleted since its parent was read
                 page = [
                     (name, inode_of(context.tx, child_id))
-                    for name, child_id in islice(children(context.tx, directory.id, first), PAGE_INODES)
+                    for name, child_id in budget.take(children(context.tx, directory.id, first))
                 ]
             for name, child in page:
                 yield name, child
-            is_more = len(page) == PAGE_INODES
+            is_more = budget.is_spent
             if is_more:
                 first = page[-1][0] + "\0"
             await asyncio.sleep(0)

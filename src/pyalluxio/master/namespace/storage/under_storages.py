@@ -27,6 +27,7 @@ from pyalluxio.errors import (
     refusal_in,
 )
 from pyalluxio.master.commit.confirmation import Fence
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.mounted_folder import CHECK_KEY, FolderRecord, MountedFolder, NotMounted
 from pyalluxio.master.namespace.storage.published_files import PublishedFiles
@@ -178,7 +179,9 @@ class UnderStorages:
         results: dict[str, StepResult] = {}
         refused: StepResult | None = None
         silent: dict[int, StepResult] = {}  # storages that did not answer, by mount: waits for each only once
+        budget = LoopBudget()
         for step in plan:
+            await budget.spend(step.path)
             if isinstance(step, steps.LookAgain) and step.mount_id in silent:
                 results[step.path] = silent[step.mount_id]
                 continue
@@ -522,7 +525,9 @@ async def _delete_all(ufs: Ufs, ufs_path: str, fence: Fence) -> bool:
 
 async def _list_all(ufs: Ufs, ufs_path: str, *found: str) -> StepResult:
     names, directories = list(found), set()
+    budget = LoopBudget()
     async for name, status in ufs.list_recursive(ufs_path):
+        await budget.spend(name)
         names.append(name)
         if status.is_directory:
             directories.add(name)
@@ -595,7 +600,9 @@ async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
 
     Source:  tests with 2.9.6; differs: it deletes the known files before it refuses the rest.
     """
+    budget = LoopBudget()
     async for name, _ in ufs.list_recursive(step.ufs_path):
+        await budget.spend(name)
         if name not in step.known and not is_temporary(f"/{name}"):
             raise FailedPrecondition(
                 f"{step.path} is not replaced: its under storage has {step.ufs_path}/{name}, which is unknown here. "

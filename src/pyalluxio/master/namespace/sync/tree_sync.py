@@ -20,6 +20,7 @@ from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidPath, NotLeade
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths
 from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -217,9 +218,10 @@ class TreeSync:
         at = after[: after.rfind("/") + 1]
         while not first.startswith(at):
             at = at[: at.rfind("/", 0, -1) + 1]
-        directory = area.path
+        directory, budget = area.path, LoopBudget()
         for name in at.split("/")[:-1]:
             directory = paths.join(directory, name)
+            await budget.spend(directory)
             if not self._is_directory(directory):
                 await self._compare_path(directory, wanted)
             if not self._is_directory(directory):
@@ -242,31 +244,31 @@ class TreeSync:
         tally.directory_count += directory_count
         tally.file_count += len(part.found) - directory_count
         wanted.saw(len(part.found))
-        looks = [functools.partial(self._look, area, at, wanted, tally, was_missing=True) for at in differences.unclear]
+        look = functools.partial(self._look, area, wanted=wanted, tally=tally, budget=LoopBudget(LOOKS_AT_ONCE))
+        looks = [functools.partial(look, at, was_missing=True) for at in differences.unclear]
         if differences.to_apply:
             applied = await self._apply(area, differences.to_apply, wanted, listing.touched)
             unclear = set(applied.unclear)
             if applied.changed and wanted.is_revalidation:
                 changes = [each for each in differences.to_apply if each.at not in unclear]
-                self._note_changes(area, changes, listing.began_s)
+                await self._note_changes(area, changes, listing.began_s)
                 if unclear and not (area.recursive or area.only_new):
                     # The page becomes evidence only after the looks, and its new files may be opened before that.
                     for at in (each.at for each in changes if each.found and not each.found.is_directory):
                         self._times.checked(path_of(area, at), listing.asked_s)
             tally.change_count += applied.changed
             listed = {each.at: each.found for each in differences.to_apply if each.at in unclear and each.found}
-            looks += [
-                functools.partial(self._look, area, at, wanted, tally, listed=listed.get(at)) for at in applied.unclear
-            ]
+            looks += [functools.partial(look, at, listed=listed.get(at)) for at in applied.unclear]
         if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
 
-    def _note_changes(self, area: Area, differences: Sequence[Difference], asked_s: float) -> None:
+    async def _note_changes(self, area: Area, differences: Sequence[Difference], asked_s: float) -> None:
         with self._master.view() as context:
             top = context.mounts.mount_of(area.path).path
-        for difference in differences:
-            if difference.found is not None:
-                self._times.changed(path_of(area, difference.at), top, asked_s)
+        budget = LoopBudget(PAGE_ENTRIES)
+        for path in (path_of(area, each.at) for each in differences if each.found is not None):
+            await budget.spend(path)
+            self._times.changed(path, top, asked_s)
 
     async def _apply(
         self, area: Area, differences: Sequence[Difference], wanted: Wanted, touched: TouchedPaths
@@ -289,8 +291,10 @@ class TreeSync:
         finally:
             self._applying_count -= 1
         if len(self._absent):
-            for difference in differences:
-                self._absent.forget(path_of(area, difference.at))
+            budget = LoopBudget(PAGE_ENTRIES)
+            for path in (path_of(area, each.at) for each in differences):
+                await budget.spend(path)
+                self._absent.forget(path)
         for at, problem in applied.skipped:
             log.warning("%s cannot appear: %s.", path_of(area, at), problem)
         for at, found in applied.conflicts:
@@ -303,6 +307,7 @@ class TreeSync:
         at: str,
         wanted: Wanted,
         tally: SyncTally,
+        budget: LoopBudget,
         *,
         was_missing: bool = False,
         listed: FoundStatus | None = None,
@@ -313,6 +318,7 @@ class TreeSync:
         listed       its status in the listing; a lookup may have loaded the same file meanwhile
         """
         path = path_of(area, at)
+        await budget.spend(path)
         try:
             if listed is not None and self._has_file(path, listed):
                 return
@@ -416,9 +422,10 @@ class Listing:
 
 async def _converted(ufs: Ufs, entries: Entries) -> list[tuple[str, FoundStatus]]:
     found: list[tuple[str, FoundStatus]] = []
-    for start in range(0, len(entries), _CONVERTED_AT_ONCE):
-        found += [
-            (at, found_status(ufs, status, status.name)) for at, status in entries[start : start + _CONVERTED_AT_ONCE]
-        ]
-        await asyncio.sleep(0)
+    budget = LoopBudget(_CONVERTED_AT_ONCE)
+    for at, status in entries:
+        if budget.must_yield_before(status.name):  # `spend` would cost a coroutine for each entry of every listing
+            await asyncio.sleep(0)
+        found.append((at, found_status(ufs, status, status.name)))
+    await asyncio.sleep(0)
     return found

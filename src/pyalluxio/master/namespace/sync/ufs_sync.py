@@ -22,6 +22,7 @@ from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoe
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
@@ -46,8 +47,6 @@ from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 __all__ = ["FirstSync", "Metadata", "StorageFailed", "SyncCounts", "Wanted"]
 
 log = logging.getLogger(__name__)
-
-PAGE_STATUSES = 1000  # of a large directory, processed in one step of the loop
 
 
 class FirstSync(Enum):
@@ -320,11 +319,12 @@ class Metadata:
 
         Raises:   StorageFailed, after a wait, and DiskFull: a directory was never loaded, and would look empty.
         """
-        pending = [path]
+        pending, budget = [path], LoopBudget()
         began_s = now_s()
         failure: StorageFailed | None = None
         while pending:
             directory = pending.pop()
+            await budget.spend(directory)
             with self._master.view() as context:
                 inode = lookup(context.tx, directory).inode
                 if inode is None or not inode.is_directory:
@@ -346,7 +346,8 @@ class Metadata:
                         raise
                     wanted.note(error)
             if recursive and not is_whole:
-                pending += await self._directories(directory)
+                search = partial(load_metadata.directories_to_load, path=directory, always=always)
+                pending += await self._master.read_in_parts(None, search)
         if failure is not None:
             raise failure
 
@@ -357,12 +358,6 @@ class Metadata:
         tally = SyncTally()
         await self._trees.compare(path, wanted, tally, recursive=is_whole, only_new=True)
         return is_whole and not tally.failed_count
-
-    async def _directories(self, path: str) -> list[str]:
-        found: list[str] = await self._master.read_in_parts(
-            None, lambda context: load_metadata.subdirectories(context, path)
-        )
-        return found
 
     def _options(self, wanted: Wanted) -> LoadOptions:
         ttl_ms = NO_TTL if self._ignores_ttl else wanted.ttl_ms
@@ -389,9 +384,10 @@ class Metadata:
         # The folder for files that are being persisted is internal.
         theirs = [status for status in listing if status.name != PERSISTENCE_FOLDER]
         found: list[FoundStatus] = []
-        for start in range(0, len(theirs), PAGE_STATUSES):
-            found += [found_status(ufs, status, status.name) for status in theirs[start : start + PAGE_STATUSES]]
-            await asyncio.sleep(0)
+        budget = LoopBudget()
+        for status in theirs:
+            await budget.spend(status.name)
+            found.append(found_status(ufs, status, status.name))
         return found
 
     async def status_of(self, path: str) -> FoundStatus | None:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.sync_times import END
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading
@@ -93,9 +94,10 @@ async def _load_way(
     master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted
 ) -> None:
     """Load the directories in which a page begins: a client may begin after any key."""
-    at = ""
+    at, budget = "", LoopBudget()
     for name in request.after.split("/")[:-1]:
         at += f"{name}/"
+        await budget.spend(f"{request.path}/{at}")
         with master.view(user) as context:
             directory = list_keys.directory_at(context, request.path, at)
         if directory is None:

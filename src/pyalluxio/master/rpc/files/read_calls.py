@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.fairness.turns import is_server_shared
+from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.calls import lost_versions
 from pyalluxio.master.namespace.calls.consistency import Consistency
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
@@ -307,17 +308,19 @@ class ReadCalls:
         found = await self._batch_by_pages(wanted, request.options.options, call)
         if found is None:
             await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
-            with self._master.view(call.user) as context:
-                found = list_status.partial(context, wanted)
-        reply = messages.ListStatusPartialPResponse(
-            fileInfos=[file_info_message(info) for info in found.infos],
-            isTruncated=found.is_truncated,
-            fileCount=found.file_count,
-        )
-        if self._is_volatile(wanted, request.options.options):
-            for info in reply.fileInfos:
-                info.isVolatile = True
+            found = await self._batch(wanted, call)
+        reply = messages.ListStatusPartialPResponse(isTruncated=found.is_truncated, fileCount=found.file_count)
+        is_volatile, budget = self._is_volatile(wanted, request.options.options), LoopBudget(list_status.PAGE_INFOS)
+        for info in found.infos:
+            await budget.spend(info.path)
+            reply.fileInfos.append(file_info_message(info))
+            if is_volatile:
+                reply.fileInfos[-1].isVolatile = True
         return reply
+
+    async def _batch(self, request: PartialListRequest, call: Call) -> PartialList:
+        batch: PartialList = await self._master.read_in_parts(call.user, partial(list_status.partial, request=request))
+        return batch
 
     def _is_volatile(self, request: ListRequest, options: Any) -> bool:
         """Return whether a listing may show a path whose status clients must not reuse."""
@@ -341,8 +344,7 @@ class ReadCalls:
         upto: str | None = max(start, just_before(request.prefix[1:]))
         while upto is not None:
             upto = await self._metadata.access_page(request.path, upto, wanted, recursive=False)
-            with self._master.view(call.user) as context:
-                found = list_status.partial(context, request)
+            found = await self._batch(request, call)
             if upto is not None and upto >= _position_needed(request, found, start):
                 return found
         return None
