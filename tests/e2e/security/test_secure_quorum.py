@@ -20,10 +20,11 @@ from pyalluxio.wire.auth.tls import CA, ENABLED, Tls
 from pyalluxio.wire.auth.verifier import INTERVAL
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen.journal_master_pb2 import GetNodeStatePRequest
+from pyalluxio.wire.gen.raft_journal_pb2 import LatestSnapshotInfoPRequest
 from pyalluxio.wire.methods import method
 from tests.support.certificates import Authority
 from tests.support.e2e import cluster, quorum, secure
-from tests.support.e2e.cluster import Cluster, alluxio
+from tests.support.e2e.cluster import Cluster, ServerProcess, alluxio
 from tests.support.e2e.members import first_index, until_caught_up
 from tests.support.waiting import until, until_answered
 
@@ -37,6 +38,11 @@ SHORT_LOG = {
 REPLICATION_CHECK = "alluxio.master.replication.check.interval"
 PART = os.urandom(2 << 20)
 NODE_STATE = method("alluxio.grpc.journal.JournalMasterClientService", "GetNodeState")
+SNAPSHOT_INFO = method("alluxio.grpc.meta.RaftJournalService", "RequestLatestSnapshotInfo")
+
+
+def has_journaled(master: ServerProcess, text: bytes) -> bool:
+    return any(text in file.read_bytes() for file in (master.home / "journal").rglob("log_*"))
 
 
 async def log_in(address: str, authority: Authority, secret: str) -> None:
@@ -129,7 +135,7 @@ async def test_credentials_survive_a_lost_disk_a_fail_over_and_a_restore(tmp_pat
 
 
 async def test_a_master_whose_certificate_is_revoked_loses_the_lead(tmp_path: Path) -> None:
-    """The others must refuse its journal traffic, and accept it again once it has a new certificate."""
+    """The others must neither accept nor send it the journal, and do both again once it has a new certificate."""
     authority = Authority(tmp_path)
     with quorum.running(tmp_path / "masters", properties=secure.node_properties(authority) | {INTERVAL: "500ms"}) as it:
         leader = await it.leader()
@@ -154,6 +160,16 @@ async def test_a_master_whose_certificate_is_revoked_loses_the_lead(tmp_path: Pa
         async with await AsyncFileSystem.connect(properties=it.client) as root:
             await root.auth.revoke_certificate(f"{serial:X}")
             await until_answered(has_lost, 60, "another leader")
-            await root.create_directory("/after")
+            await root.create_directory("/after-the-revocation")
+        successor = await it.leader()
+        await until(lambda: "gets no data of the journal" in successor.log_text(), 60, "the refusal to send")
+        assert has_journaled(successor, b"after-the-revocation")
+        assert not has_journaled(leader, b"after-the-revocation")
+        channel = Channel(it.address(successor), ChannelOptions(tls=Tls.named(own.properties().get)))
+        try:
+            with pytest.raises(LoginRefused, match="was revoked"):
+                await channel.unary(SNAPSHOT_INFO, LatestSnapshotInfoPRequest(), 30)
+        finally:
+            await channel.close()
         authority.issue("own", cluster.HOST, unit=NODE_UNIT)
         await until_answered(is_elected, 60, "its return")

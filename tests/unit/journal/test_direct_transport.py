@@ -17,7 +17,7 @@ from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 from pyalluxio.errors import PermissionDenied
-from pyalluxio.journal.transport.admission import Admission
+from pyalluxio.journal.transport.admission import Admission, SocketPeer
 from pyalluxio.journal.transport.direct import handshake
 from pyalluxio.journal.transport.direct.direct_transport import DirectTransport
 from pyalluxio.journal.transport.direct.links import DIAL_RETRIES, Links, frame
@@ -166,7 +166,7 @@ def test_the_port_for_all_addresses_takes_both_families(host: str, monkeypatch: 
     listener.start("0.0.0.0", free_port())
     try:
         with handshake.greet(host, listener.port, None, (listener._secret, A, B)), accepted.get(timeout=30) as link:
-            assert address_of(handshake._Caller(link).peer()) == host
+            assert address_of(SocketPeer(link).peer()) == host
     finally:
         listener.stop()
 
@@ -221,6 +221,40 @@ def test_a_revoked_certificate_loses_its_link_and_its_streams(start: Start, tmp_
     b.admission.revoked = frozenset()
     assert late not in b.by_grpc
     a.until_answered(heartbeat(a.id, b.id, 3), a.by_grpc)
+
+
+@pytest.mark.parametrize("was_connected", [True, False])
+def test_a_revoked_member_is_sent_nothing_until_it_has_a_new_certificate(
+    start: Start, tmp_path: Path, caplog: pytest.LogCaptureFixture, was_connected: bool
+) -> None:
+    """The journal has the credentials of mounts, also those that replace the ones it has seen."""
+    authority = Authority(tmp_path)
+    own, revoked = (authority.issue(name, HOST, unit=NODE_UNIT) for name in ("a", "b"))
+    a, b = start(tls_of(own), is_secure=True), start(tls_of(revoked), is_secure=True)
+    if was_connected:
+        a.connect(b.peer)
+        a.until_answered(append(a.id, b.id, 1), a.directly)
+        a.until_answered(heartbeat(a.id, b.id, 2), a.by_grpc)
+
+    serial = x509.load_pem_x509_certificate(revoked.certificate.read_bytes()).serial_number
+    a.admission.revoked = frozenset({f"{serial:X}"})
+    a.connect(b.peer)
+    late = [append(a.id, b.id, 3), heartbeat(a.id, b.id, 4)]
+
+    def is_refused() -> bool:
+        for request in late:
+            a.send(request)
+        return all(text in caplog.text for text in ("gets no data", "gets no heartbeat"))
+
+    wait_until(is_refused, what="the end of both streams")
+    all_sent = threading.Event()
+    a._work.put(all_sent.set)
+    assert all_sent.wait(30)
+
+    authority.issue("b", HOST, unit=NODE_UNIT)
+    a.until_answered(heartbeat(a.id, b.id, 5), a.by_grpc)
+    a.until_answered(append(a.id, b.id, 6), a.directly)
+    assert not [request for request in late if request in (*b.directly, *b.by_grpc)]
 
 
 def test_a_renewed_certificate_needs_no_restart(start: Start, tmp_path: Path) -> None:

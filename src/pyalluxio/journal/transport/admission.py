@@ -3,13 +3,15 @@
 With TLS, a caller needs a certificate that is valid for the host of a member. Without TLS, it must call from an address
 to which a member's name resolves. Members are those of the quorum, those that the properties list, and those that a
 superuser admits; a property adds further hosts. In secure mode a revoked certificate is refused, and loses its open
-streams and links.
+streams and links. A member that shows one at its own port is sent nothing.
 """
 
 from __future__ import annotations
 
 import logging
 import math
+import socket
+import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -24,10 +26,13 @@ from pyalluxio.wire.auth.callers import (
     Hosts,
     KnownAddresses,
     address_of,
+    auth_context_of,
     certificate_of,
     is_node,
     names_of,
 )
+from pyalluxio.wire.auth.tls import Tls, client_context
+from pyalluxio.wire.server.http2.listening import peer_name
 
 log = logging.getLogger(__name__)
 
@@ -82,6 +87,23 @@ class Admission:
     def serial_of(self, caller: Caller) -> str:
         """Return the serial number of a node's certificate, which may be `revoked` later; "" outside secure mode."""
         return certificate_of(caller)[0] if self._is_secure else ""
+
+    def serial_at(self, address: str, tls: Tls | None, timeout_s: float) -> str:
+        """Return the serial number of the certificate of a member's port; "" outside secure mode.
+
+        gRPC does not show a client its server's certificate, so this takes a connection of its own, and blocks.
+
+        Raises:   OSError: no connection, or no handshake.  ConfigurationError: this member's files cannot be used.
+        """
+        if not self._is_secure or tls is None:
+            return ""
+        context = client_context(tls)
+        context.set_alpn_protocols(["h2"])
+        with (
+            socket.create_connection((_host(address), int(address.rpartition(":")[2])), timeout_s) as plain,
+            context.wrap_socket(plain, server_hostname=_host(address)) as connection,
+        ):
+            return self.serial_of(SocketPeer(connection))
 
     def set_members(self, addresses: Iterable[str]) -> None:
         """Set the members, with or without a vote, as `host:port`.
@@ -169,6 +191,19 @@ class Admission:
     def guarded(self, handler: grpc.GenericRpcHandler) -> grpc.GenericRpcHandler:
         """Return a handler that replies PERMISSION_DENIED to refused callers."""
         return _Guarded(handler, self)
+
+
+class SocketPeer:
+    """The other end of a socket, described as gRPC describes its callers."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+
+    def peer(self) -> str:
+        return peer_name(self._connection.getpeername())
+
+    def auth_context(self) -> dict[str, list[bytes]]:
+        return auth_context_of(self._connection.getpeercert() if isinstance(self._connection, ssl.SSLSocket) else None)
 
 
 class _Guarded(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpc has no types

@@ -119,7 +119,7 @@ class GrpcTransport:
                     del links[peer_id]
             for peer_id, peer in wanted.items():
                 if peer_id not in links:
-                    links[peer_id] = PeerLink(peer, self._wire, self._options, self._receiver)
+                    links[peer_id] = PeerLink(peer, self._wire, self._options, self._receiver, self._admission)
                     links[peer_id].start()
             self._links = links
 
@@ -137,7 +137,7 @@ class GrpcTransport:
                     unreachable.append(message.to)
             elif isinstance(message, VoteRequest | StartLeaderElectionRequest | InstallSnapshotRequest):
                 link = self._links.get(message.to)
-                if link is not None:
+                if link is not None and not link.heartbeats.is_revoked:
                     link.calls.send(message)
             else:
                 server.answer(message)

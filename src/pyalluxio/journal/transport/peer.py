@@ -9,20 +9,25 @@ and its end shows the peer that this process has stopped.
 
 When a stream breaks, all requests queued for it are lost; the receiver is notified once (`unreachable`). Each attempt
 uses a new channel: the host name is resolved again, and gRPC's backoff does not delay it.
+
+In secure mode each attempt first looks at the peer's certificate. Once that is revoked the stream takes no requests and
+ends, and the next one opens only when the peer has another certificate.
 """
 
 from __future__ import annotations
 
 import logging
 import queue
+import ssl
 import threading
 import time
 from collections.abc import Callable
 
 import grpc
 
-from pyalluxio.errors import RemoteProtocolError
+from pyalluxio.errors import ConfigurationError, RemoteProtocolError
 from pyalluxio.ids import Index
+from pyalluxio.journal.transport.admission import Admission
 from pyalluxio.journal.transport.interface import Receiver
 from pyalluxio.journal.transport.options import GROUP_KEY, PEER_KEY, TransportOptions, path
 from pyalluxio.journal.transport.raft_wire import RaftWire
@@ -97,6 +102,7 @@ class AppendStream:
         wire: RaftWire,
         options: TransportOptions,
         receiver: Receiver,
+        admission: Admission | None = None,
         *,
         length_max: int,
         silence_ms: int,
@@ -107,6 +113,9 @@ class AppendStream:
         self._wire = wire
         self._options = options
         self._receiver = receiver
+        self._admission = admission
+        self._serial = ""  # of the certificate that the peer showed last
+        self._logged_serial = ""
         self._length_max = length_max
         self._silence_s = silence_ms / 1000
         self._requests = Requests()
@@ -119,26 +128,32 @@ class AppendStream:
         self._is_down = False
         self.thread = threading.Thread(target=self._run, name=f"raft-{kind}-{peer.id}", daemon=True)
 
+    @property
+    def is_revoked(self) -> bool:
+        return self._admission is not None and self._serial in self._admission.revoked
+
     def offer(self, encode: Encode, size_bytes: int) -> bool:
-        """Queue a request; return False if it was dropped because the queue is full. One thread calls this."""
+        """Queue a request; return False if the queue is full or the peer is revoked. One thread calls this."""
         requests = self._requests
         is_full = requests.queued_count >= self._length_max or (
             requests.queued_bytes > 0 and requests.queued_bytes + size_bytes > self._options.queue_size_max_bytes
         )
-        if is_full:
+        if is_full or self.is_revoked:
             return False
         requests.offer(encode, size_bytes)
         # If it was closed in between, this request will not be sent.
         return not requests.is_closed
 
     def give_up_if_silent(self, now: float) -> None:
-        """Break a stream whose peer has not answered for too long; it is reopened over a new connection.
+        """Break a stream whose peer is revoked or has not answered for too long; the next one has a new connection.
 
         One thread calls this repeatedly. It only compares counts, so a reply that arrives while a request is added
         cannot hide that the newest request has none.
         """
         call, answered_count = seen = self._call, self._answered_count
-        if call is None or answered_count >= self._requests.offered_count:
+        if call is not None and self.is_revoked:
+            call.cancel()
+        elif call is None or answered_count >= self._requests.offered_count:
             self._silent_since = None
         elif self._silent_since is None or seen != self._seen:
             self._silent_since, self._seen = now, seen
@@ -199,9 +214,30 @@ class AppendStream:
         options = self._options
         return RetryPolicy.endless(options.backoff_min_ms, options.backoff_max_ms).pause_s(attempt)
 
+    def _why_untrusted(self) -> str:
+        """Look at the peer's certificate; return why no stream may be opened, "" if one may."""
+        if self._admission is None:
+            return ""
+        address, options = self.peer.address, self._options
+        try:
+            self._serial = self._admission.serial_at(address, options.tls, options.connect_timeout_ms / 1000)
+        except (ssl.SSLError, ConfigurationError) as error:
+            return f"failed to connect: the handshake failed: {error}"
+        except OSError as error:
+            return f"failed to connect: {error}"
+        if not self.is_revoked:
+            return ""
+        why = f"its certificate {self._serial} was revoked"
+        if self._logged_serial != self._serial:
+            self._logged_serial = self._serial
+            log.warning("%s gets no %s of the journal: %s. Give that master a new one.", address, self._kind, why)
+        return why
+
     def _converse(self, requests: Requests) -> str:
         """Open a stream and deliver its replies until it ends; return the reason."""
         self._answered_count = 0
+        if why := self._why_untrusted():
+            return why
         channel = self._options.connect(self.peer.address)
         try:
             stub = channel.stream_stream(path("appendEntries"), request_serializer=None, response_deserializer=None)
@@ -307,7 +343,9 @@ class Calls:
 class PeerLink:
     """All connections to one peer."""
 
-    def __init__(self, peer: Peer, wire: RaftWire, options: TransportOptions, receiver: Receiver) -> None:
+    def __init__(
+        self, peer: Peer, wire: RaftWire, options: TransportOptions, receiver: Receiver, admission: Admission | None
+    ) -> None:
         self.peer = peer
         self.appends = AppendStream(
             "data",
@@ -315,6 +353,7 @@ class PeerLink:
             wire,
             options,
             receiver,
+            admission,
             length_max=options.queue_length_max,
             silence_ms=options.append_silence_ms,
         )
@@ -324,6 +363,7 @@ class PeerLink:
             wire,
             options,
             receiver,
+            admission,
             length_max=options.heartbeat_queue_length_max,
             silence_ms=options.heartbeat_silence_ms,
         )

@@ -124,6 +124,10 @@ def handlers(parts: Parts) -> list[Handler]:
             return found
         return only(found, lambda request, caller: masters_allowed.refusal(caller, by_address=by_address))
 
+    def stop_journal_to(serial: str) -> None:
+        if masters_allowed is not None:
+            masters_allowed.revoked |= {serial}
+
     conf, blocks, clock = master.conf, master.block_master, master.clock
     proxies = Proxies(
         conf.duration_ms("alluxio.master.proxy.timeout"), conf.duration_ms("alluxio.master.lost.proxy.deletion.timeout")
@@ -159,7 +163,7 @@ def handlers(parts: Parts) -> list[Handler]:
         blocks, files.check_superuser, partial(files.check_file, bits=READ) if is_secure else None
     )
     of_meta = handlers_of(meta_service.SERVICE, meta)
-    auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX))
+    auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX), stop_journal_to)
     limits = StorageLimitService(master.file_system, lambda: len(blocks.registry.in_state(WorkerState.LIVE)))
     of_the_leader = [
         *of_workers(storage_limit_service.SERVICE, limits),

@@ -23,7 +23,7 @@ from typing import Final
 import grpc
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.journal.transport.admission import Admission
+from pyalluxio.journal.transport.admission import Admission, SocketPeer
 from pyalluxio.journal.transport.direct import handshake
 from pyalluxio.journal.transport.direct.links import Link, Links
 from pyalluxio.journal.transport.grpc_transport import GrpcTransport
@@ -63,7 +63,7 @@ class DirectTransport:
         )
         self._listener = handshake.Listener(self_peer.id, options.tls, admission, self._hand_over)
         self._admission = admission
-        self._serials: dict[Link, str] = {}  # of the certificates of incoming links
+        self._serials: dict[Link, str] = {}  # of the peers' certificates
         self._heard_of: set[PeerId] = set()
         self._grpc = GrpcTransport(
             self_peer,
@@ -114,7 +114,9 @@ class DirectTransport:
 
     def send(self, messages: Sequence[Message]) -> None:
         """See `Transport.send`."""
-        rest = self._links.route(messages, time.monotonic())
+        now_s = time.monotonic()
+        self._close_revoked(now_s)
+        rest = self._links.route(messages, now_s)
         if rest:
             self._grpc.send(rest)
         self._carry_out()
@@ -233,9 +235,12 @@ class DirectTransport:
     # --- on other threads ------------------------------------------------------------------------------------------
 
     def _dial(self, peer: Peer) -> None:
-        connection = None
+        connection, serial = None, ""
         try:
-            connection = handshake.dial(self._own_id, peer, self._options)
+            dialled = handshake.dial(self._own_id, peer, self._options)
+            if dialled is not None and self._admission is not None:
+                serial = self._admission.serial_of(SocketPeer(dialled))
+            connection = dialled
         except AlluxioError as error:
             if peer.id not in self._warned:
                 self._warned.add(peer.id)
@@ -250,7 +255,7 @@ class DirectTransport:
             if connection is None:
                 self._soon(partial(self._links.dial_later, peer.id, time.monotonic()))
             else:
-                self._hand_over(peer.id, connection, is_outgoing=True)
+                self._hand_over(peer.id, connection, serial, is_outgoing=True)
 
     def _hand_over(self, peer: PeerId, connection: socket.socket, serial: str = "", is_outgoing: bool = False) -> None:
         # While the disk holds up the journal's thread, peers keep calling.

@@ -14,7 +14,6 @@ import hmac
 import logging
 import secrets
 import socket
-import ssl
 import threading
 import time
 from collections.abc import Callable
@@ -24,15 +23,14 @@ import grpc
 from msgspec import DecodeError, msgpack
 
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unavailable
-from pyalluxio.journal.transport.admission import LEAVING_S, Admission
+from pyalluxio.journal.transport.admission import LEAVING_S, Admission, SocketPeer
 from pyalluxio.journal.transport.direct.append_codec import VERSION
 from pyalluxio.journal.transport.direct.links import FRAMING, frame
 from pyalluxio.journal.transport.options import TransportOptions
 from pyalluxio.raft.messages import Peer, PeerId
-from pyalluxio.wire.auth.callers import auth_context_of
 from pyalluxio.wire.auth.tls import Tls, client_context, server_context
 from pyalluxio.wire.server.free_port import must_choose_again
-from pyalluxio.wire.server.http2.listening import listening_socket, peer_name
+from pyalluxio.wire.server.http2.listening import listening_socket
 
 log = logging.getLogger(__name__)
 
@@ -148,7 +146,7 @@ class Listener:
                 connection = self._tls.wrap_socket(connection, server_side=True)
             secret, sender, to = msgpack.decode(_read_frame(connection), type=tuple[bytes, PeerId, PeerId])
             refusal = self._refusal(connection, secret, sender, to)
-            serial = "" if refusal or self._admission is None else self._admission.serial_of(_Caller(connection))
+            serial = "" if refusal or self._admission is None else self._admission.serial_of(SocketPeer(connection))
             connection.sendall(frame(refusal.encode()))
             if refusal:
                 raise PermissionDenied(refusal)
@@ -167,20 +165,7 @@ class Listener:
             return f"{sender or 'A peer'} asks {to}, but this member is {self._own_id}."
         if self._admission is None:
             return ""
-        return self._admission.refusal(_Caller(connection), former_s=LEAVING_S) or ""
-
-
-class _Caller:
-    """The other end of a socket, described as gRPC describes its callers."""
-
-    def __init__(self, connection: socket.socket) -> None:
-        self._connection = connection
-
-    def peer(self) -> str:
-        return peer_name(self._connection.getpeername())
-
-    def auth_context(self) -> dict[str, list[bytes]]:
-        return auth_context_of(self._connection.getpeercert() if isinstance(self._connection, ssl.SSLSocket) else None)
+        return self._admission.refusal(SocketPeer(connection), former_s=LEAVING_S) or ""
 
 
 def _read_frame(connection: socket.socket) -> bytes:

@@ -32,7 +32,11 @@ LEVEL_WAIT: Final = RetryPolicy(100, 200, 3_000)
 class AuthService:
     """The handlers; only the leader serves them."""
 
-    def __init__(self, file_system: FileSystemMaster, judge: Ask, lifetime_max_ms: int) -> None:
+    def __init__(
+        self, file_system: FileSystemMaster, judge: Ask, lifetime_max_ms: int, on_revoked: Callable[[str], None]
+    ) -> None:
+        """on_revoked  gets the serial number of a certificate, before its revocation is acknowledged"""
+        self._on_revoked = on_revoked
         self._file_system = file_system
         self._judge = judge
         self._lifetime_max_ms = lifetime_max_ms
@@ -83,6 +87,7 @@ class AuthService:
     async def revoke_certificate(self, request: Any, call: Call) -> pb.Tokens:
         caller, serial = _verified(call), parse_serial(_text(request.serial))
         tokens = await self._write(call, lambda context: credentials.revoke_certificate(context, caller, serial))
+        self._on_revoked(serial)
         log.info("%r revoked certificate %s, and %d tokens created with it.", caller.user, serial, len(tokens))
         return _messages(tokens)
 
