@@ -80,6 +80,8 @@ def running(tls: Files | None = None, address: tuple[str, int] = ("127.0.0.1", 0
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             status, body = issuer.answer(self.path, self.headers.get("Authorization", ""))
+            if not self.headers.get("User-Agent"):  # as the firewalls of many providers do
+                status, body = 403, b""
             self.send_response(status)
             self.send_header("Location", "/moved")
             self.send_header("Content-Length", str(len(body)))

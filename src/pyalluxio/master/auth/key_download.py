@@ -18,6 +18,7 @@ from typing import Any, Final
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
+from pyalluxio import __version__
 from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError, Unavailable
 from pyalluxio.master.auth.issuers import Issuer, is_protected, is_url
@@ -25,6 +26,8 @@ from pyalluxio.master.auth.issuers import Issuer, is_protected, is_url
 DISCOVERY: Final = "/.well-known/openid-configuration"
 TIMEOUT_S: Final = 5.0
 DOCUMENT_BYTES_MAX: Final = 1 << 20
+# Common firewalls refuse a request without a User-Agent.
+HEADERS: Final = {"Accept": "application/json, application/jwk-set+json", "User-Agent": f"pyalluxio/{__version__}"}
 
 
 def download(issuer: Issuer, timeout_s: float = TIMEOUT_S) -> list[Any]:
@@ -73,7 +76,7 @@ def _document(issuer: Issuer, location: str, timeout_s: float) -> dict[str, Any]
 
 def _get(issuer: Issuer, url: str, timeout_s: float) -> bytes:
     parts = urlsplit(url)
-    headers = {"Accept": "application/json, application/jwk-set+json"} | _authorization(issuer)
+    headers = HEADERS | _authorization(issuer)
     with closing(_connection(issuer, parts, timeout_s)) as connection:
         connection.connect()
         # A socket's timeout applies to each read, so a server that sends byte by byte would never exceed it.
