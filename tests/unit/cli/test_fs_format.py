@@ -103,6 +103,13 @@ def test_ls_lines(file: FileInfo, options: dict[str, object], line: str) -> None
     assert fs_format.ls_line(file, **options) == line  # type: ignore[arg-type]
 
 
+def test_long_owners_and_groups_stay_apart() -> None:
+    """Owners of buckets and service accounts have long names, and scripts split `ls` at its spaces."""
+    owner, group = "system:serviceaccount:ml:trainer", "g" * 15
+    line = fs_format.ls_line(FOLDER._replace(owner=owner, group=group, length=10**14))
+    assert line.split()[1:4] == [owner, group, str(10**14)]
+
+
 @pytest.mark.parametrize(
     ("memory", "workers", "lines"),
     [

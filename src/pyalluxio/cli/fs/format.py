@@ -86,7 +86,7 @@ def ls_line(
     rest = f"{length:>15}{file.persistence_state:>16}{when:>24}{cached:>5} {file.path:<5}"
     if not with_permissions:
         return rest
-    return f"{permissions(file):<12}{file.owner:<15}{file.group:<15}{rest}"
+    return f"{permissions(file):<12}{file.owner:<14} {file.group:<14} {rest}"
 
 
 # --- du ------------------------------------------------------------------------------------------------------------
