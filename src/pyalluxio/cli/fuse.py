@@ -11,6 +11,7 @@ import socket
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -23,6 +24,9 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.processes import mount_launch, mount_supervisor
 from pyalluxio.processes.local import background, proc
 from pyalluxio.processes.mount_launch import Launch, Supervised
+
+if TYPE_CHECKING:
+    from pyalluxio.conf import Configuration
 
 # Beyond `connect_timeout`: imports on a slow host, and fusermount.
 START_TIMEOUT_S = 90.0
@@ -102,7 +106,7 @@ def start(invocation: Invocation, path: str, folder: str, words: Sequence[str], 
     conf = invocation.configuration("fuse")
     device.require_fuse()
     folder = _free_folder(folder)
-    logs = _log_folder(wanted.log or conf.text("alluxio.logs.dir"), may_choose=wanted.log is None)
+    logs = _log_folder(wanted.log or _configured_logs(conf), may_choose=wanted.log is None)
     _check_own_folders(folder, logs, wanted)
     name = "fuse" + re.sub(r"[^\w.]+", "-", folder, flags=re.ASCII)[-200:]
     log_file = logs / f"{name}.log"
@@ -299,9 +303,16 @@ def _free_folder(named: str) -> str:
     return folder
 
 
-def _log_folder(named: str, *, may_choose: bool) -> Path:
+def _configured_logs(conf: Configuration) -> str | None:
+    """Return `alluxio.logs.dir`; None if that is only the default of an installation that pip has never made."""
+    folder = conf.text("alluxio.logs.dir")
+    is_set = any(map(conf.is_set_by_user, ("alluxio.home", "alluxio.work.dir", "alluxio.logs.dir")))
+    return folder if is_set or Path(folder).is_dir() else None
+
+
+def _log_folder(named: str | None, *, may_choose: bool) -> Path:
     """Return a folder that this user can write; often the installation belongs to another one."""
-    folders = [Path(named)]
+    folders = [] if named is None else [Path(named)]
     if may_choose:
         with contextlib.suppress(RuntimeError):  # the user has no home
             folders.append(Path(os.environ.get("XDG_STATE_HOME") or Path("~/.local/state").expanduser()) / "pyalluxio")
@@ -312,7 +323,8 @@ def _log_folder(named: str, *, may_choose: bool) -> Path:
             continue
         if os.access(folder, os.W_OK | os.X_OK):
             return folder.resolve()
-    raise FailedPrecondition(f"Cannot write the log in {named}. Choose another folder with -o log=FOLDER.")
+    where = " or ".join(map(str, folders)) or "a home folder"
+    raise FailedPrecondition(f"Cannot write the log in {where}. Choose another folder with -o log=FOLDER.")
 
 
 def _make_log_folder(folder: Path) -> None:
