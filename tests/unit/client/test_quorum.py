@@ -222,6 +222,15 @@ async def test_the_view_of_the_newest_term_counts() -> None:
         assert view.of_leader.answeredBy == "m2:19200"
 
 
+async def test_a_listed_leader_that_has_stepped_down_is_not_called_unlisted() -> None:
+    """The operator would look for a mistake in a list that is right."""
+    async with three_masters() as fixture:
+        fixture.members[0].stale_leader, fixture.members[0].stale_term = JOURNALS[1], 3
+        reason = why_no_leader(await fixture.administration.view())
+        assert reason.startswith("The leader is changing: ")
+        assert f"follows {JOURNALS[0]}, which does not lead" in reason
+
+
 async def test_without_a_leader_the_reason_is_that_of_a_living_member() -> None:
     """`Cannot connect to the leader` helps nobody who has to decide which machine to start."""
     async with three_masters() as fixture:

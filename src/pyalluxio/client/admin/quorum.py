@@ -281,6 +281,8 @@ def why_no_leader(view: QuorumView) -> str:
             return missing
     if best is not None and best.noLeaderReason:
         return str(best.noLeaderReason)
+    if best is not None and leader_of(best) and view.said_by(leader_of(best)) is not None:
+        return f"The leader is changing: {best.answeredBy} follows {leader_of(best)}, which does not lead; try again."
     if best is not None and leader_of(best) and not view.errors:
         return f"{best.answeredBy} follows {leader_of(best)}, which is not one of the masters named here: name it, too."
     if best is not None and leader_of(best):
