@@ -205,8 +205,11 @@ def worker_for_block(
     policy: Policy,
     failed: Collection[WorkerAddress] = (),
     block_id: int | None = None,
+    least_bytes: int | None = None,
 ) -> WorkerAddress:
     """Return the worker that shall take a new block.
+
+    least_bytes  if no worker can hold a full block, the largest ones will do, provided that they hold this much
 
     Raises:   Unavailable: no worker is live, all failed, or none is large enough; the text says which.
     """
@@ -216,9 +219,11 @@ def worker_for_block(
     if not healthy:
         names = ", ".join(sorted(str(address) for address in failed))
         raise Unavailable(f"No available Alluxio worker found: every live worker failed in this stream ({names}).")
+    largest = max(worker.capacity_bytes for worker in healthy)
+    if least_bytes is not None:
+        block_size_bytes = min(block_size_bytes, max(least_bytes, largest))
     large = [worker for worker in healthy if worker.capacity_bytes >= block_size_bytes]
     if not large:
-        largest = max(worker.capacity_bytes for worker in healthy)
         raise Unavailable(
             f"No available Alluxio worker found: the largest of {len(healthy)} has {largest} bytes, a block needs "
             f"{block_size_bytes}. Lower alluxio.user.block.size.bytes.default or enlarge the worker."
@@ -282,8 +287,7 @@ def source_for_block(
     if not healthy:
         if is_in_ufs(file):
             # A block that no worker can hold is still read, through one of the largest.
-            largest = max((worker.capacity_bytes for worker in workers if worker.address not in failed), default=0)
-            fetcher = worker_for_block(workers, min(block.length, largest), locality, policy, failed, block.block_id)
+            fetcher = worker_for_block(workers, block.length, locality, policy, failed, block.block_id, least_bytes=0)
             return Source(fetcher, SourceKind.UFS)
         if may_have_overflowed(file):
             others = [worker for worker in workers if worker.address not in copies]

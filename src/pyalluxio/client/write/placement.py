@@ -65,6 +65,7 @@ class Placement:
         open_on: Callable[[WorkerAddress], Awaitable[T]],
         size_bytes: int,
         *,
+        least_bytes: int | None = None,
         block_id: int | None = None,
         used: Collection[WorkerAddress] = (),
         is_needed: bool = True,
@@ -74,6 +75,7 @@ class Placement:
         """Return the result of `open_on` for the first worker on which it succeeds.
 
         size_bytes        the capacity that a worker needs
+        least_bytes       the capacity that will do if no worker has that much
         used              workers that have a replica of this block already
         is_needed         False if the file can do without this step, which then never waits
         survives_restart  False if waiting for a restart is useless, since that ends the file's other streams
@@ -89,7 +91,7 @@ class Placement:
             try:
                 excluded = self.failed.union(used)
                 address = worker_for_block(
-                    workers, size_bytes, self._settings.locality, self.policy, excluded, block_id
+                    workers, size_bytes, self._settings.locality, self.policy, excluded, block_id, least_bytes
                 )
             except AlluxioError as none_left:
                 if full is not None and when_full is not None:

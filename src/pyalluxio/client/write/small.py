@@ -90,6 +90,7 @@ class SmallWrite:
         await attempt.workers.open(
             lambda address: self._put(address, block_id),
             attempt.block_size_bytes,
+            least_bytes=len(self._content),
             block_id=block_id,
             is_needed=not attempt.options.is_through,
             survives_restart=not attempt.workers.can_start_over,  # then the caller waits, and starts over

@@ -138,6 +138,7 @@ class StreamedWrite:
                 replica = await attempt.workers.open(
                     partial(_Replica.open, attempt, block_id, space),
                     attempt.block_size_bytes,
+                    least_bytes=1 if space.file_bytes is None else space.file_bytes - self.position,
                     block_id=block_id,
                     used=[replica.address for replica in self._current],
                     is_needed=is_first and not options.is_through,
