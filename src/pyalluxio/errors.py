@@ -268,7 +268,13 @@ class NotDirectory(InvalidPath, _SystemError, NotADirectoryError):
 
 
 class InvalidFileSize(InvalidArgument):
-    pass
+    @classmethod
+    def of(cls, path: str, length_bytes: int, block_bytes: int, blocks_max: int) -> InvalidFileSize:
+        """Return the error for a length that needs too many blocks."""
+        return cls(
+            f'"{path[:200]}" cannot have {length_bytes:,} bytes: a file has at most {blocks_max:,} blocks, and these '
+            f"have {block_bytes:,} bytes. Raise alluxio.user.block.size.bytes.default."
+        )
 
 
 class BlockInfoMissing(InvalidArgument):

@@ -11,7 +11,7 @@ too, so the layout is part of the protocol.
 
 from __future__ import annotations
 
-from typing import NewType
+from typing import Final, NewType
 
 BlockId = NewType("BlockId", int)
 ContainerId = NewType("ContainerId", int)
@@ -24,6 +24,9 @@ Index = NewType("Index", int)
 
 SEQUENCE_BITS = 24
 SEQUENCE_MAX = (1 << SEQUENCE_BITS) - 1
+# Completing a file is one journal entry of at most 10 MB, and one step of the event loop: 200,000 blocks take 9 MB and
+# about two seconds. Their ids would allow 16 million.
+BLOCKS_MAX: Final = 200_000
 
 ROOT_INODE_ID = InodeId(0)
 NO_PARENT_ID = InodeId(-1)

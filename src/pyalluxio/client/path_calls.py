@@ -760,7 +760,11 @@ class PathCalls:
                     raise DirectoryExists(str(error)) from None
                 raise
         if expected_bytes is not None:
-            writer.expect(expected_bytes)
+            try:
+                writer.expect(expected_bytes)
+            except InvalidArgument:
+                await writer.cancel()
+                raise
         return writer
 
     async def _exceeds_cache(self, length_bytes: int) -> bool:

@@ -21,7 +21,8 @@ from pyalluxio.client.write.new_file import NewFile
 from pyalluxio.client.write.plan import Plan, Support, WritePlan, choose_plan
 from pyalluxio.client.write.small import NeedsStream, SmallWrite
 from pyalluxio.client.write.streamed import StreamedWrite
-from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidArgument
+from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidArgument, InvalidFileSize
+from pyalluxio.ids import BLOCKS_MAX
 
 log = logging.getLogger(__name__)
 
@@ -117,8 +118,14 @@ class AsyncFileWriter:
         return self._length_bytes
 
     def expect(self, size_bytes: int) -> None:
-        """Announce the length of the file, so that each block reserves its space at once; it may prove wrong."""
-        self._attempt.expected_bytes = size_bytes
+        """Announce the length of the file, so that each block reserves its space at once; it may prove wrong.
+
+        Raises:   InvalidFileSize: it needs more blocks than a file may have.
+        """
+        attempt = self._attempt
+        if attempt.file.knows_ids and size_bytes > BLOCKS_MAX * attempt.block_size_bytes:  # official masters allow more
+            raise InvalidFileSize.of(attempt.file.path, size_bytes, attempt.block_size_bytes, BLOCKS_MAX)
+        attempt.expected_bytes = size_bytes
 
     def set_xattr(self, xattr: Mapping[str, bytes]) -> None:
         """Give the file extended attributes in the step that completes it, such as a checksum of its content."""

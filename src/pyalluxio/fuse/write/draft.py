@@ -32,7 +32,7 @@ from typing import Any, NamedTuple
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound, Unimplemented
+from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidFileSize, NotFound, Unimplemented
 from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import acting_as
@@ -757,7 +757,11 @@ class Draft:
                 writer = await self._tree.fs.create_file(path, **self._wanted(), if_file_id=file_id)
             except Unimplemented:
                 return None
-        writer.expect(max(length, CHUNK_BYTES))
+        try:
+            writer.expect(max(length, CHUNK_BYTES))
+        except InvalidFileSize as error:
+            await writer.cancel()
+            raise Refused(errno.EFBIG, str(error)) from None
         return Streamed(writer)
 
     async def _send_rest(self, stream: Streamed, content: Local, size: int) -> None:

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, BlockInfoMissing, FileAlreadyCompleted, FileDoesNotExist, InvalidFileSize
-from pyalluxio.ids import block_id, container_id
+from pyalluxio.ids import BLOCKS_MAX, block_id, container_id
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
@@ -26,7 +26,7 @@ from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, StepResult, UfsResults, UfsStep
 from pyalluxio.master.state.effects import PersistFile
 from pyalluxio.master.state.features import Feature, is_on
-from pyalluxio.master.state.inode import BLOCKS_MAX, UNKNOWN_LENGTH, Inode
+from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.tx import BLOCKS
 from pyalluxio.ufs.registry import is_bucket
 

@@ -6,7 +6,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FileAlreadyExists, Internal, InvalidArgument, InvalidPath
+from pyalluxio.errors import FileAlreadyExists, Internal, InvalidArgument, InvalidFileSize
+from pyalluxio.ids import BLOCKS_MAX
 from pyalluxio.journal.entries import NOT_PERSISTED, PERSISTED, TO_BE_PERSISTED, InodeFileEntry, TtlAction
 from pyalluxio.master.ops import (
     checks,
@@ -18,6 +19,7 @@ from pyalluxio.master.ops import (
     new_permissions,
     older_version,
     pin_quotas,
+    storable_paths,
 )
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.create_path import CreateRequest
@@ -28,12 +30,7 @@ from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
-from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.master.state.tx import INODES
-
-# The limits of Linux file systems.
-NAME_BYTES_MAX = 255
-PATH_BYTES_MAX = 4095
 
 # At creation, by write type; files that are written through count as persisted at once.
 STATE_OF = {
@@ -219,8 +216,7 @@ def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 
         raise InvalidArgument(
             f'File "{request.path}" has a block size of {request.block_size_bytes}; the minimum is 1.'
         )
-    if request.write_type.is_async:
-        check_storable(context, request.path)
+    check_limits(context, request, length_bytes)
     create_path.check_parents(found, recursive=request.recursive)
     if request.replication_max != -1 and request.replication_max < request.replication_min:
         raise Internal(
@@ -231,22 +227,15 @@ def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 
     return found
 
 
-def check_storable(context: ReadContext, path: str) -> None:
-    """Refuse a name that is too long for the file system of the mount: the file could never be persisted.
+def check_limits(context: ReadContext, request: CreateFileRequest, length_bytes: int) -> None:
+    """Refuse a file that could never be completed or stored; 0 is an unknown length.
 
-    Raises:  InvalidPath.
+    Raises:  InvalidFileSize; InvalidPath.
     """
-    ufs_path, mount = context.mounts.resolve(paths.without_mark(path))
-    if not is_local(mount.ufs_uri):
-        return
-    longest = max(len(name.encode("utf-8", "surrogateescape")) for name in ufs_path.split("/"))
-    length = len(ufs_path.encode("utf-8", "surrogateescape"))
-    if longest > NAME_BYTES_MAX or length > PATH_BYTES_MAX:
-        raise InvalidPath(
-            f'"{path}" cannot be stored in {mount.ufs_uri}: its longest name has {longest} bytes, the path {length}; '
-            f"file systems allow {NAME_BYTES_MAX} and {PATH_BYTES_MAX}. Use a shorter name, or "
-            "the write type MUST_CACHE."
-        )
+    if 0 < BLOCKS_MAX * request.block_size_bytes < length_bytes:
+        raise InvalidFileSize.of(request.path, length_bytes, request.block_size_bytes, BLOCKS_MAX)
+    if request.write_type.is_async or request.write_type.is_through:
+        storable_paths.check(context, request.path)
 
 
 def _add_file(

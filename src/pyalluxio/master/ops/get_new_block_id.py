@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from pyalluxio.errors import FileAlreadyCompleted, FileDoesNotExist, Internal
+from pyalluxio.ids import BLOCKS_MAX
 from pyalluxio.journal.entries import NewBlockEntry, OperationId
 from pyalluxio.master.ops import checks, create_small_file, live_writers, pin_quotas
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.state import features, operation_ids
-from pyalluxio.master.state.inode import BLOCKS_MAX, UNKNOWN_LENGTH, Inode
+from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
-from pyalluxio.ids import ROOT_INODE_ID, SEQUENCE_MAX, block_id, container_id, sequence_number
+from pyalluxio.ids import BLOCKS_MAX, ROOT_INODE_ID, SEQUENCE_MAX, block_id, container_id, sequence_number
 from pyalluxio.journal.entries import (
     PERSISTED,
     BlockInfoEntry,
@@ -31,7 +31,7 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.stored_permissions import loaded_acl, shared_mode
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state.inode import BLOCKS_MAX, NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
+from pyalluxio.master.state.inode import NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri

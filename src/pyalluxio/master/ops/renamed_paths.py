@@ -11,16 +11,15 @@ from collections.abc import Generator
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
 from pyalluxio.ids import SEQUENCE_MAX, sequence_number
-from pyalluxio.journal.entries import NOT_PERSISTED, TO_BE_PERSISTED
-from pyalluxio.master.ops import checks
+from pyalluxio.journal.entries import NOT_PERSISTED
+from pyalluxio.master.ops import checks, storable_paths
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.ops.create_file import NAME_BYTES_MAX, PATH_BYTES_MAX, check_storable
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import WRITE
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.mount_table import is_local
 
 # Names that are read in one step of the loop; each takes a few microseconds.
 PAGE_NAMES = 1_000
@@ -28,9 +27,9 @@ PAGE_NAMES = 1_000
 
 def may_exceed(request: RenameRequest) -> bool:
     """Return whether a rename needs the check; one to a shorter and shallower path, as of a job's output, does not."""
-    if request.replaces_file or request.completes_file:
+    if (request.replaces_file or request.completes_file) and paths.is_temporary(request.path):
         return False  # the final path was checked when the file was created
-    return any(_growth(request)) or len(request.new_path.encode()) > NAME_BYTES_MAX
+    return request.persist or any(_growth(request)) or len(request.new_path.encode()) > paths.NAME_BYTES_MAX
 
 
 def _growth(request: RenameRequest) -> tuple[bool, bool, bool]:
@@ -54,15 +53,17 @@ def check(context: ReadContext, request: RenameRequest) -> Generator[None, ReadC
     top = source.inode
     if top is None or not source.names:
         return
+
+    def reaches_storage(inode: Inode) -> bool:
+        return request.persist or inode.persistence_state != NOT_PERSISTED
+
+    if reaches_storage(top):
+        storable_paths.check(context, request.new_path)
     if not top.is_directory:
-        if top.persistence_state == TO_BE_PERSISTED:
-            check_storable(context, request.new_path)
         return
     gets_longer, gets_deeper, gets_more_bytes = _growth(request)
-    ufs_path, mount = context.mounts.resolve(request.new_path)
-    # A path of the namespace with at most so many characters fits the storage, however many bytes each of them takes.
-    safe_characters = (PATH_BYTES_MAX - len(ufs_path.encode())) // 4 + len(request.new_path)
-    checks_storage = gets_more_bytes and is_local(mount.ufs_uri)
+    ufs_path = context.mounts.resolve(request.new_path).ufs_path
+    checks_storage = request.persist or gets_longer or gets_more_bytes or storable_paths.problem_of(ufs_path)
     waiting = [(top.id, request.new_path, "")]  # directories, their new paths, and the names to continue with
     budget = StepBudget(PAGE_NAMES)
     while waiting:
@@ -80,9 +81,12 @@ def check(context: ReadContext, request: RenameRequest) -> Generator[None, ReadC
                 )
             if sequence_number(child_id) != SEQUENCE_MAX:  # only ids of files end with it
                 waiting.append((child_id, path, ""))
-            is_long = checks_storage and len(path) > safe_characters
-            if is_long and inode_of(context.tx, child_id).persistence_state != NOT_PERSISTED:
-                check_storable(context, path)
+            problem = checks_storage and storable_paths.problem_of(ufs_path + path[len(request.new_path) :])
+            if problem and reaches_storage(inode_of(context.tx, child_id)):
+                raise InvalidPath(
+                    f'"{request.path[:200]}" cannot be renamed, since a path below it then cannot be stored: '
+                    f"{problem}. Choose a shorter target."
+                )
             budget.charge(path)
             if budget.is_spent:
                 waiting.append((directory_id, directory_path, name + "\0"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, OperationId, UpdateInodeEntry
-from pyalluxio.master.ops import checks
+from pyalluxio.master.ops import checks, storable_paths
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, UfsResults, UfsStep
 from pyalluxio.master.state.effects import PersistFile
@@ -37,7 +37,7 @@ def run(
     persisted file that disappeared there is written again if the workers have all of it.
 
     Raises:  FileDoesNotExist: missing, a directory, or a persisted file that no longer exists anywhere; InvalidPath:
-             not complete, or below a file; StalePlan.
+             not complete, below a file, or too long for the storage; StalePlan.
     Source:  FileSystemMaster.scheduleAsyncPersistence; differs: 2.9 queues a persisted file, too. Until that is written
              again, no worker reads it from the under storage, and a rename or deletion does not include it there.
     """
@@ -45,6 +45,7 @@ def run(
         return
     inode = _file(context, path)
     if inode.persistence_state != PERSISTED:
+        storable_paths.check(context, path)
         queue(context, inode, path, wait_ms)
     elif not results.at(path).fingerprint:
         if not all(context.locations(block_id) for block_id in inode.block_ids):

@@ -13,6 +13,7 @@ from pyalluxio.errors import (
     FileDoesNotExist,
     InvalidFileSize,
 )
+from pyalluxio.ids import BLOCKS_MAX
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import (
     NOT_PERSISTED,
@@ -30,7 +31,6 @@ from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.ufs_steps import ReadFingerprint, StepResult, UfsResults
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state.effects import PersistFile
-from pyalluxio.master.state.inode import BLOCKS_MAX
 from tests.support.master.namespace import ASYNC, THROUGH, Namespace
 
 FINGERPRINTED = UfsResults({"/f": StepResult(fingerprint="TYPE|FILE UFS|local ")})

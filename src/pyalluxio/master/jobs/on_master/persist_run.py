@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from pyalluxio.errors import AccessDenied, NotLeader
+from pyalluxio.errors import AccessDenied, InvalidPath, NotLeader
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED, JobEntry, JobProgressEntry
 from pyalluxio.master.jobs import cursor as cursors
 from pyalluxio.master.jobs.cursor import Cursor
@@ -15,7 +15,7 @@ from pyalluxio.master.jobs.scheduling.settled import Settled
 from pyalluxio.master.jobs.scheduling.task_queue import Failure
 from pyalluxio.master.jobs.walk import leads_again
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, schedule_persist
+from pyalluxio.master.ops import checks, schedule_persist, storable_paths
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.persist.persistence import Persistence
 from pyalluxio.master.state.acl import READ
@@ -118,11 +118,12 @@ class PersistRun(OwnRun):
         return page.cursor
 
     def _may_persist(self, context: ReadContext, path: str) -> bool:
-        """Return whether the job's user may persist a file; if not, it has failed."""
+        """Return whether the job's user may persist a file and its path fits the storage; if not, it has failed."""
         try:
             if context.settings.is_secure:
                 schedule_persist.check(context, lookup(context.tx, path))
-        except AccessDenied as refusal:
+            storable_paths.check(context, path)
+        except (AccessDenied, InvalidPath) as refusal:
             self.failed(path, str(refusal))
             return False
         return True

@@ -26,6 +26,8 @@ async def rename(
     wanted = wanted or Wanted()
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
+    if renamed_paths.may_exceed(request):
+        await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
@@ -33,8 +35,6 @@ async def rename(
         await metadata.load_before_claim(request.new_path)
     if request.replaces_file or request.s3_overwrite:
         await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)
-    if renamed_paths.may_exceed(request):
-        await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     try:
         is_known_version = await master.change(user, request)
     except ConditionFailed as error:

@@ -115,6 +115,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         writer = requests.writer_of(request.options, self._condition(call.user, request.options))
         if writer.if_file_id is not None:
             creation.overwrite = True
+        # Before the storage is asked for the path, and before a temporary name shortens it.
+        with self._master.view(call.user) as context:
+            create_file.check_limits(context, creation, writer.length_bytes)
         await self._metadata.load_before_claim(paths.parent(creation.path))
         await replaced_permissions.load_overwritten(self._master, self._metadata, call.user, creation)
         if creation.write_type.is_through:
