@@ -14,14 +14,22 @@ PATHS_MAX = 250
 
 
 class LoopBudget(StepBudget):
-    """The budget of a coroutine."""
+    """The budget of a coroutine, or of several that work side by side for one call."""
 
-    __slots__ = ()
+    __slots__ = ("_is_renewal_due",)
 
     def __init__(self, paths_max: int = PATHS_MAX) -> None:
         super().__init__(paths_max)
+        self._is_renewal_due = False
 
     async def spend(self, path: str) -> None:
         """Count a path before the work on it, and wait for the loop's next turn if needed. No view may be open."""
-        if self.must_yield_before(path):
+        while self.left <= 0:
+            if not self._is_renewal_due:
+                self._is_renewal_due = True
+                asyncio.get_running_loop().call_soon(self._renew)
             await asyncio.sleep(0)
+        self.charge(path)
+
+    def _renew(self) -> None:
+        self.left, self._is_renewal_due = self._paths_max, False

@@ -10,6 +10,7 @@ import asyncio
 import sys
 import traceback
 from collections.abc import Awaitable, Callable
+from itertools import product
 from types import FrameType
 from typing import Any
 
@@ -25,7 +26,7 @@ from tests.support.master.loading_workers import Workers, workers
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.master.periodic_checks import checks
-from tests.support.scale import IS_FULL
+from tests.support.scale import IS_FULL, sample
 
 __all__ = ["workers"]
 
@@ -191,11 +192,10 @@ ONLY_LOADED: dict[str, Work] = {
 }
 
 
-@pytest.mark.parametrize("is_loaded", [True, False], ids=["loaded", "unknown"])
-@pytest.mark.parametrize("shape", TREES)
-async def test_every_step_is_bounded(
-    shape: str, is_loaded: bool, workers: Workers, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize(
+    ("shape", "state"), sample(product(TREES, ("loaded", "unknown")), ("folders", "loaded"), ("deep", "loaded"))
+)
+async def test_every_step_is_bounded(shape: str, state: str, workers: Workers, monkeypatch: pytest.MonkeyPatch) -> None:
     """A leader that is stalled for seconds loses its leadership, and the repeated call then stalls the next one."""
 
     async def copied(*_: object) -> dict[int, object]:
@@ -205,7 +205,7 @@ async def test_every_step_is_bounded(
     unscaled = StepBudget.__init__
     monkeypatch.setattr(StepBudget, "__init__", lambda self, paths_max: unscaled(self, max(1, paths_max // SCALE)))
     monkeypatch.setattr(CopyCalls, "copy", copied)
-    stalls = []
+    stalls, is_loaded = [], state == "loaded"
     # Calls that leave a loaded tree as it is share one master.
     alone = ENDING | (ONLY_LOADED if is_loaded else KEEPING)
     for works in ([KEEPING] if is_loaded else []) + [{name: work} for name, work in alone.items()]:
@@ -215,7 +215,7 @@ async def test_every_step_is_bounded(
             for name, work in works.items():
                 meter = Meter()
                 await meter.measure(work(tree))
-                print(f"{name}: {meter.most} {meter.place}")
+                print(f"{name}: {meter.most}")
                 if meter.most > CALLS_MAX:
                     stalls.append(f"{name}: {meter.most} calls in one step, in {meter.place}")
     assert not stalls, "\n".join(stalls)

@@ -65,6 +65,9 @@ CALLS: dict[str, Call] = {
     "rename over a stored file": lambda c, n: c.rename(
         "/d/f", "/d/g", operation=n, persist=True, s3SyntaxOptions=messages.S3SyntaxOptions(overwrite=True)
     ),
+    "rename over a directory of many": lambda c, n: c.rename(
+        "/d/f", "/many", operation=n, s3SyntaxOptions=messages.S3SyntaxOptions(overwrite=True)
+    ),
     "rename a new file over the old one": lambda c, n: c.rename(
         "/d/f",
         "/d/g",

@@ -166,7 +166,7 @@ def test_s3_overwrite_of_a_directory_names_what_is_known_in_it(namespace: Namesp
     request = RenameRequest("/f", "/d", s3_overwrite=True, persist=True)
     assert namespace.ask(rename.plan_in_parts, request) == (wanted,)
     namespace.emit(UpdateInodeEntry(namespace.status("/f").file_id, persistence_state=PERSISTED))
-    assert namespace.ask(rename.plan, request) == (Rename("/f", "/ufs/f", "/d", "/ufs/d", 1, False, wanted),)
+    assert namespace.ask(rename.plan_in_parts, request) == (Rename("/f", "/ufs/f", "/d", "/ufs/d", 1, False, wanted),)
 
 
 @pytest.mark.parametrize("persist", [False, True])
