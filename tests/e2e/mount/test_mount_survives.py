@@ -150,8 +150,9 @@ def test_open_files_keep_their_version_and_writers_lose_nothing_silently(host: H
     names = [f"{number:03}{'x' * 200}" for number in range(200)]  # more than one call of getdents returns
     for name in names:
         fs.create_directory(f"/many/{name}", recursive=True, write_type="MUST_CACHE")
-    for name in ("replaced", "moved/file", "rewritten", "synced"):  # no worker could keep the first one for its reader
-        fs.write_bytes(f"/open/{name}", b"old", recursive=True, write_type="THROUGH" if name == "replaced" else None)
+    for name in ("moved/file", "rewritten", "synced"):
+        fs.write_bytes(f"/open/{name}", b"old", recursive=True)
+    fs.write_bytes("/open/replaced", bytes(3 << 20), write_type="THROUGH")  # its open caches only the start
     mount = host.mount()
     here = mount.here / "open"
     replaced, moved = (os.open(here / name, os.O_RDONLY) for name in ("replaced", "moved/file"))
@@ -171,7 +172,7 @@ def test_open_files_keep_their_version_and_writers_lose_nothing_silently(host: H
         kill(host, kill(host, mount))
         assert listed + [entry.name for entry in entries] == names
 
-    assert (errno_of(os.read, replaced, 3), (here / "replaced").read_bytes()) == (errno.ESTALE, b"new")
+    assert (errno_of(os.pread, replaced, 3, 2 << 20), (here / "replaced").read_bytes()) == (errno.ESTALE, b"new")
     assert (os.read(moved, 9), os.fstat(moved).st_ino) == (b"old", inode)
     os.write(synced, b"2")
     assert errno_of(os.write, linked, b"the link would lack this") == errno.EPERM

@@ -17,6 +17,7 @@ import pytest
 
 from pyalluxio.client import AsyncFileSystem, FileSystem
 from pyalluxio.errors import NotFound
+from pyalluxio.fuse.read.reading import START_BYTES
 from pyalluxio.wire.gen.hold_pb2 import GetDeletedFileRequest
 from pyalluxio.wire.holds import SERVICE
 from pyalluxio.wire.methods import method
@@ -125,7 +126,8 @@ def test_what_no_worker_has_is_not_read_from_the_next_version(site: Site) -> Non
     with (mount.here / "all/cold").open("rb", buffering=0) as old:
         wait_until_held(site, mount.here)
         fs.write_bytes("/all/cold", MODEL[::-1], block_size_bytes=MB, write_type="THROUGH", overwrite=True)
-        for offset in (0, 2 * MB):
+        assert os.pread(old.fileno(), 100, 0) == MODEL[:100], "the open has fetched the first page"
+        for offset in (START_BYTES - 50, MB // 2, 2 * MB):
             with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
                 os.pread(old.fileno(), 100, offset)
 

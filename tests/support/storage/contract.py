@@ -20,6 +20,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs
+from pyalluxio.ufs.objects.object_store import ObjectUfs
 from tests.support.storage.memory_ufs import MemoryUfs
 from tests.support.storage.s3_server import S3Server
 from tests.support.waiting import until
@@ -51,6 +52,23 @@ class UfsContract:
     @pytest.fixture
     def store(self, root: str) -> Ufs:
         raise NotImplementedError
+
+    async def test_the_shortcuts_of_the_master_keep_other_objects(self, store: Ufs, root: str) -> None:
+        """The master renames without a look at the target, and removes an empty directory without listing it again."""
+        if not isinstance(store, ObjectUfs):
+            pytest.skip("only buckets have them")
+        for name in ("source", "taken"):
+            await put(store, f"{root}/d/{name}", name.encode())
+        await store.make_directory(f"{root}/d/empty")
+        assert [await store.may_exist(f"{root}/{name}") for name in ("d", "d/empty", "d/taken")] == [True] * 3
+        found = await store.object_to_move(f"{root}/d/source", f"{root}/d/taken", may_be_directory=False)
+        with pytest.raises(ConditionFailed):
+            await store.move_object(found, f"{root}/d/taken", ABSENT, lambda *_: None)
+        moved = await store.move_object(found, f"{root}/d/free", ABSENT, lambda *_: None)
+        await store.delete_markers(f"{root}/d/empty")
+        free, taken = await store.list(f"{root}/d") or ()
+        assert moved is not None and (free.name, free.content_hash) == (moved.name, moved.content_hash)
+        assert await store.read(f"{root}/d/{taken.name}", 0, 100) == b"taken"
 
     async def test_a_whole_file_is_written_in_one_call(self, store: Ufs, root: str) -> None:
         await store.write(f"{root}/a/file", b"an older, longer version")

@@ -16,7 +16,7 @@ from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token
 from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import Condition, ConditionFailed, UfsChecksums
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums
 from pyalluxio.ufs.objects.hedged_requests import LISTING
 from pyalluxio.ufs.objects.http_connections import sender
 from pyalluxio.ufs.objects.md5_check import md5_of_bytes
@@ -144,6 +144,8 @@ class GcsObjects(ObstoreObjects):
         await self._keys.delete(f"{directory}/")
 
     async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
+        if not overwrite:  # other servers with this interface ignore the condition of a copy
+            await self.compare(target, ABSENT)
         for _ in ("HEAD", "PUT"):
             await self.limiter.request()
         await self._keys.copy(source, target, overwrite=overwrite)
