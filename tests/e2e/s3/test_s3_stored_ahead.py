@@ -12,7 +12,7 @@ import pytest
 from pyalluxio import FileSystem
 from tests.support.e2e import cluster, proxy
 from tests.support.e2e.cluster import Cluster
-from tests.support.e2e.proxy import MB, content
+from tests.support.e2e.proxy import MB, content, refused
 from tests.support.e2e.uploads import data_of, upload
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
@@ -85,8 +85,10 @@ def test_nothing_is_stored_ahead_where_it_must_not_be(
         (tmp_path / name).mkdir()
         (tmp_path / name).chmod(0o755 if read_only else 0o2775)
         fs.mount(f"/{name}", str(tmp_path / name), read_only=read_only)
-        named = upload(s3, name, "k", PARTS)
-        assert list((tmp_path / name).iterdir()) == []
+    with refused("AccessDenied", "read-only"):
+        upload(s3, "frozen", "k", PARTS)
+    named = upload(s3, "shared", "k", PARTS)
+    assert [*(tmp_path / "frozen").iterdir(), *(tmp_path / "shared").iterdir()] == []
     s3.complete_multipart_upload(**named)
     assert (tmp_path / "shared/k").read_bytes() == WHOLE
 

@@ -61,7 +61,8 @@ def persist(folder: Path) -> None:
         assert copied.returncode == 0, copied.stderr
         refused = running.alluxio("fs", "persist", "--timeout", "12000", "/small/large")
         assert refused.returncode == 1
-        assert refused.stderr.count("No space left on device") == 2, "while it waits, and at the end"
+        assert "it stays in the cache" in refused.stderr, "the refusal ends the wait, before its limit"
+        assert "No space left on device" in refused.stderr
         (small / "other").unlink()
         persisted = running.alluxio("fs", "persist", "--timeout", "120000", "/small/large")
         assert persisted.returncode == 0, persisted.stderr
