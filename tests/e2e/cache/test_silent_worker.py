@@ -182,24 +182,30 @@ async def test_steps_that_only_it_can_do_wait_for_it(
     assert await reading == LARGE
 
 
-async def test_a_file_that_it_may_be_publishing_is_not_written_again(
+async def test_a_file_that_it_was_asked_to_store_replaces_no_newer_one(
     served: Cluster, fs: AsyncFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The worker could wake up between the master's permission and its rename, and replace a newer file."""
+    """The other worker takes over, and the first one still has the call when it wakes up."""
     put_file, calls = small.put_file, []
 
-    async def put_to_a_paused_worker(*arguments: Any) -> str | None:
-        calls.append(pause.enter_context(paused(served)))
-        return await put_file(*arguments)
+    async def put_to_a_paused_worker(channel: Any, command: Any, *arguments: Any) -> Any:
+        if not calls:
+            pause.enter_context(paused(served))
+        calls.append(command.create_ufs_file_options.file_id)
+        return await put_file(channel, command, *arguments)
 
     monkeypatch.setattr(small, "put_file", put_to_a_paused_worker)
     with contextlib.ExitStack() as pause:
-        writing = asyncio.ensure_future(
-            fs.write_bytes("/p", SMALL, write_type="CACHE_THROUGH", policy=FirstWorker(served))
-        )
-        await until_asked(fs, monkeypatch, 2)
-    await writing
-    assert (len(calls), (served.ufs / "p").read_bytes()) == (1, SMALL)
+        await fs.write_bytes("/p", SMALL, write_type="CACHE_THROUGH", policy=FirstWorker(served))
+        assert calls == [(await fs.get_status("/p")).file_id] * 2
+        await fs.write_bytes("/p", b"newer", write_type="CACHE_THROUGH", overwrite=True)
+
+    async def is_back() -> bool:
+        await fs.write_bytes("/q", SMALL, write_type="CACHE_THROUGH", overwrite=True, policy=FirstWorker(served))
+        return await is_on_first(served, fs, "/q")
+
+    await until_answered(is_back, WITHIN_S)
+    assert (served.ufs / "p").read_bytes() == b"newer"
 
 
 async def test_it_is_the_last_resort_when_the_other_worker_fails(

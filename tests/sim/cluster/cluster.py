@@ -87,6 +87,7 @@ class Cluster(World):
     module = "tests.sim.cluster.cluster"
     client_type = Client
     operations = OPERATIONS
+    worker_counts: tuple[int, ...] = (1, 2, 2, 3)
     loop: ClusterLoop
     members: dict[PeerId, MasterHost]  # type: ignore[assignment]
 
@@ -245,7 +246,7 @@ class Cluster(World):
             member = self.members[peer.id] = MasterHost(self, peer, Configuration(self.peers), self.chance(peer.id))
             member.snapshot_every = 1 << 30  # catching up by a snapshot is the subject of the quorum's simulation
             member.start()
-        for name in ("w1", "w2", "w3")[: rng.choice([1, 2, 2, 3])]:
+        for name in ("w1", "w2", "w3")[: rng.choice(self.worker_counts)]:
             disk = self.disks.add(name, is_in_memory=rng.random() < 0.4)
             self.workers[name] = Worker(self, name, disk, rng.choice([1_200_000, 2_500_000, 8_000_000]))
             self.workers[name].start()

@@ -126,8 +126,8 @@ def pin_released_when_complete() -> list[Change]:
     """A writer's pin ends when its file is complete, instead of when it is persisted."""
     real = WritersPins._judged
 
-    async def judged(self: WritersPins, file_ids: Any) -> Judgement:
-        judgement = await real(self, file_ids)
+    async def judged(self: WritersPins, file_ids: Any, **options: Any) -> Judgement:
+        judgement = await real(self, file_ids, **options)
         return judgement._replace(evictable={*file_ids} - {*judgement.unfinished})
 
     return [(WritersPins, "_judged", judged)]

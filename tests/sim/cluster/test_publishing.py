@@ -8,15 +8,24 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, UfsError
+from pyalluxio.journal.entries import PublicationClosedEntry, PublicationEntry
+from pyalluxio.master.cluster.level_rise import LevelRise
+from pyalluxio.master.state import apply, features
+from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, CONFLICTS_FOLDER, overflowed_block_of
+from tests.sim.cluster import bucket
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import PERIODIC
 from tests.sim.cluster.history import Content
+from tests.sim.cluster.process import current
+from tests.sim.cluster.system import changed
 from tests.sim.cluster.workload import STORED_TYPES, Client, key_of
 
 PATH, KEY = "/b/1", key_of("/b/1")
@@ -27,8 +36,9 @@ TOMORROW = {"persistence_wait_ms": 86_400_000}
 class Scripted(Cluster):
     """One master, in front of a bucket whose hashes cannot be predicted."""
 
-    def __init__(self, script: Callable[[Scripted, Client], Awaitable[None]]) -> None:
+    def __init__(self, script: Callable[[Scripted, Client], Awaitable[None]], worker_count: int = 1) -> None:
         super().__init__(1)
+        self.worker_counts = (worker_count,)
         self.bucket.has_predictable_hashes = False
         self.when_stored: Callable[[], object] | None = None  # called once, at the next change of KEY
         self._script = script
@@ -147,6 +157,31 @@ def test_the_key_of_a_deleted_file_is_settled_before_it_is_used(then: str) -> No
     Scripted(script).run()
 
 
+def test_below_feature_level_4_the_inodes_are_enough(monkeypatch: pytest.MonkeyPatch) -> None:
+    """During a rolling upgrade, a new kind of entry would stop the older masters, and writes have to go on."""
+    monkeypatch.setattr(features, "HIGHEST", 3)
+    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=3))
+    for entry in (PublicationEntry, PublicationClosedEntry):
+        monkeypatch.delitem(apply._HANDLERS, entry)
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        for write_type in ("CACHE_THROUGH", "CACHE_THROUGH", "ASYNC_THROUGH"):
+            cluster.when_stored = cluster.kill_leader
+            data = await cluster.write(admin, write_type)
+            await admin.fs.persist(PATH, wait_s=60)
+            assert await admin.read_whole(PATH) == cluster.bucket.content(KEY) == data
+        await admin.delete(PATH)
+        cluster.when_stored = cluster.lose_reply
+        await cluster.write(admin, "ASYNC_THROUGH")
+        await until(lambda: cluster.bucket.is_away)
+        await admin.delete(PATH)
+        await until(lambda: KEY not in cluster.bucket.objects)
+        await overflow(cluster, admin)
+        await admin.fs.delete("/b/large")
+
+    Scripted(script).run()
+
+
 # --- writers that die -------------------------------------------------------------------------------------------------
 
 
@@ -205,6 +240,55 @@ def test_rm_keeps_the_stored_version_right_after_the_worker_was_killed(moment: s
         assert cluster.bucket.content(KEY) is None
 
     Scripted(script).run()
+
+
+def test_a_silent_worker_that_may_be_storing_a_file_is_waited_for() -> None:
+    """If another one stored the file, too, the first could wake up later and replace a newer file in a folder."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        calls: set[Any] = set()
+        close, uploads = bucket._Upload.close, []
+
+        async def close_after_a_pause(upload: Any, **options: Any) -> str | None:
+            uploads.append(current().name)
+            for way in ((current().name, "admin"), ("admin", current().name)):
+                cluster.network.weather.blocked[way] = True
+                cluster.after(15, cluster.network.weather.blocked.pop, way, None)
+            await asyncio.sleep(20)
+            return await close(upload, **options)
+
+        cluster.rpc.on_send = lambda kind, call: calls.add(call)
+        with changed((bucket._Upload, "close", close_after_a_pause)):
+            data = await cluster.write(admin, "CACHE_THROUGH", overwrite=False)
+        assert (sum(call.name == "PutFile" for call in calls), len(uploads)) == (2, 1)
+        assert await admin.read_whole(PATH) == data
+
+    Scripted(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+@pytest.mark.parametrize("fate", ["deleted", "replaced"])
+def test_a_request_that_arrives_after_its_failure_changes_nothing(write_type: str, fate: str) -> None:
+    """A second attempt has succeeded by then, and the user has gone on."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        held: list[Callable[[], object]] = []
+
+        async def hold(effect: Callable[[], object]) -> None:
+            held.append(effect)
+            del cluster.bucket.upload
+            raise UfsError("The request is held up.")
+
+        cluster.bucket.upload = hold  # type: ignore[method-assign,assignment]
+        await cluster.write(admin, write_type)
+        await admin.fs.persist(PATH, wait_s=60)
+        expected = await (admin.delete(PATH) if fate == "deleted" else cluster.write(admin, "CACHE_THROUGH"))
+        with suppress(ConditionFailed):
+            held[0]()
+        assert len(await admin.fs.list_status("/b", sync_interval_ms=0)) == (1 if expected is None else 2)
+        assert cluster.bucket.content(KEY) == expected
+
+    Scripted(script, worker_count=2).run()
 
 
 # --- overflowed blocks -----------------------------------------------------------------------------------------------
@@ -267,8 +351,7 @@ def test_a_small_file_is_written_through_with_five_calls() -> None:
     """They are those of all processes together, whether the file is new or replaces one."""
 
     async def script(cluster: Scripted, admin: Client) -> None:
-        for _ in range(20):  # until each worker knows the mount
-            await cluster.write(admin, "CACHE_THROUGH", "/b/0")
+        await cluster.write(admin, "CACHE_THROUGH", "/b/0")  # connects
         calls: set[Any] = set()
         cluster.rpc.on_send = lambda kind, call: calls.add(call)
         for overwrite in (False, True):
