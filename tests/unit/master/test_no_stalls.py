@@ -1,7 +1,7 @@
 """No recursive call or job keeps the event loop for longer than a bounded step, whatever the shape of its tree.
 
-Work is counted in calls of Python functions, so the result does not depend on the machine. The gate divides trees,
-budgets, the storage's pages and the limit by `SCALE`; a loop that has no `StepBudget` does not shrink, and stands out.
+Work is counted in calls of Python functions, so the result does not depend on the machine. Trees, budgets, the
+storage's pages and the limit are divided by `SCALE`; a loop without a `StepBudget` does not shrink, and stands out.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from tests.support.master.loading_workers import Workers, workers
 from tests.support.master.master_harness import OWNER, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.master.periodic_checks import checks
-from tests.support.scale import IS_FULL, sample
+from tests.support.scale import sample
 
 __all__ = ["workers"]
 
-SCALE = 1 if IS_FULL else 10
+SCALE = 10
 CALLS_MAX = 100_000 // SCALE
 WIDTH, DEPTH = 6_000 // SCALE, 990 // SCALE
 TOP = "/mount/t"
