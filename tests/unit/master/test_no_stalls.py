@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.errors import InvalidPath
 from pyalluxio.journal.entries import JobState
 from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
 from pyalluxio.master.jobs.job import JobKind, JobRequest
@@ -219,3 +220,25 @@ async def test_every_step_is_bounded(shape: str, state: str, workers: Workers, m
                 if meter.most > CALLS_MAX:
                     stalls.append(f"{name}: {meter.most} calls in one step, in {meter.place}")
     assert not stalls, "\n".join(stalls)
+
+
+async def test_one_long_path_costs_in_proportion_to_its_depth() -> None:
+    """Work for each component that walks the whole path again takes seconds at a thousand levels."""
+    depth = 400
+    chain, half = "/d" * depth, "/d" * (depth // 2)
+    async with Disk().master() as cluster:
+        await cluster.mount("/mount", MemoryBucket([f"t{chain}/f"]).uri)
+        await cluster.create(f"{half}/f")
+
+        async def through_a_file() -> None:
+            with pytest.raises(InvalidPath):
+                await cluster.status(f"{half}/f{half}")
+
+        for work in (
+            through_a_file,
+            lambda: cluster.status(f"{TOP}{chain}/f"),
+            lambda: cluster.mkdir(f"/mount/new{chain}", write_type=messages.CACHE_THROUGH),
+        ):
+            meter = Meter()
+            await meter.measure(work())
+            assert meter.most <= 200 * depth, meter.place

@@ -644,8 +644,11 @@ def _log_given_up(task: asyncio.Future[Any]) -> None:
 
 def locked_paths(paths: tuple[str, ...], steps: Sequence[UfsStep]) -> tuple[str, ...]:
     """Return the paths to lock for an operation: its own, and others that its steps change."""
-    outside = (step.path for step in steps if not any(has_prefix(step.path, path) for path in paths))
-    return tuple(dict.fromkeys((*paths, *outside)))
+    locked = dict.fromkeys(paths)
+    for step in steps:  # parents come first, so a chain of new ones takes one lock
+        if not any(has_prefix(step.path, path) for path in locked):
+            locked[step.path] = None
+    return tuple(locked)
 
 
 def settings_of(conf: Configuration) -> OpSettings:

@@ -47,12 +47,14 @@ class MountTable(Struct, frozen=True):
     def mount_of(self, path: str) -> MountInfo:
         """Return the mount point that covers a path: the longest prefix wins; a mount point covers itself.
 
-        Cost:    one dict lookup if only the root is mounted, else one for each component.
+        Cost:    one dict lookup if only the root is mounted, else one for each component or for each mount.
         Raises:  InvalidPath: no mount covers it, since the root is not mounted.
         """
         mounts = self.mounts
         if len(mounts) > 1:
             at = path
+            if len(path) > 16 * len(mounts) + 200:  # then the table is shorter than the way up
+                at = max((top for top in mounts if paths.has_prefix(path, top)), key=len, default=paths.ROOT)
             while at != paths.ROOT:
                 mount = mounts.get(at)
                 if mount is not None:

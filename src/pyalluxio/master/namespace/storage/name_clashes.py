@@ -20,6 +20,7 @@ from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
+from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.storage.under_storages import UnderStorages
@@ -28,6 +29,7 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.sync_metadata import Change, decide
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.ufs.objects.object_store import ObjectUfs, key_of
 
 SUSPECTS_MAX = 1000
@@ -72,10 +74,15 @@ class NameClashes:
     def suspect_file_above(self, path: str) -> None:
         """Note that a client has asked for a path that leads through a file."""
         with self._view() as context:
-            while (inode := inode_at(context.tx, path)) is None and path != paths.ROOT:
-                path = paths.parent(path)
+            inode_id: int = ROOT_INODE_ID
+            at = paths.ROOT
+            for name in paths.components(path):
+                if (child_id := context.tx.get(EDGES, (inode_id, name))) is None:
+                    break
+                inode_id, at = child_id, paths.join(at, name)
+            inode = context.tx.get(INODES, inode_id)
         if inode is not None and not inode.is_directory:
-            self.suspect(path)
+            self.suspect(at)
 
     def found(self, path: str, stored: FoundStatus) -> bool:
         """Note what the storage has at a path that only exists in the cluster; return whether that is new."""
