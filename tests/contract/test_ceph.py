@@ -78,6 +78,8 @@ class TestCeph(S3Contract):
         ceph.client.put_bucket_versioning(
             Bucket=root.removeprefix("s3://"), VersioningConfiguration={"Status": "Enabled"}
         )
+        with pytest.raises(ConditionFailed):
+            await store.write("/f", b"first after the change", condition=ABSENT)
         path = "/f" if is_overwrite else "/new"
         await store.write(path, b"3", condition=condition if is_overwrite else ABSENT)
         with pytest.raises(ConditionFailed):

@@ -11,7 +11,8 @@ the request. Many services only check PutObject. So a copy to a free key, the us
 other copies and completions are always compared there.
 
 Ceph 16 decides no condition in a bucket with versions, and these can be turned on at any time. So the tests are
-repeated when replies begin or cease to have a version, and when `If-Match` fails although it holds.
+repeated when replies begin or cease to have a version, and when `If-Match` fails although it holds. An ignored
+`If-None-Match` would show only after the object is replaced, so there that condition is always compared, too.
 
 Source:   https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
 """
@@ -39,6 +40,7 @@ CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
 _CONFLICTS = ("ConditionalRequestConflict", "OperationAborted")
 # Ceph 16 answers the loser of a race with 500, and botocore stops repeating those when there are many.
 _LOST_RACE = "UnknownError"
+_CEPH_REQUEST_ID = "tx00000"  # its gateway pads a number of 64 bits to 21 hexadecimal digits
 
 # Sends a request with botocore, and raises botocore's errors.
 Send = Callable[..., Awaitable[Any]]
@@ -83,7 +85,7 @@ class ConditionalWrites:
         self._encryption = encryption
         self.is_trusted = False  # the service is known to decide all conditions
         self._support: dict[tuple[str, str], _Support] = {}  # by operation and header
-        self._has_versions = False
+        self._has_versions = self._is_ceph = False
         self._probing = asyncio.Lock()
         self._refused: set[tuple[str, str]] = set()  # operations and headers
 
@@ -104,7 +106,7 @@ class ConditionalWrites:
                 code, reason = code_of(error), self._reason(error, key)
                 was_repeated = was_repeated or _was_repeated(error)
             else:
-                self._note_versions(operation, reply)
+                self._note_reply(operation, reply)
                 return await self.confirmed_hash(key, reply, find_own)
             is_refusal = isinstance(reason, (AlreadyExists, UfsFileDoesNotExist))
             if operation == "complete_multipart_upload" and code in _CONFLICTS:
@@ -173,6 +175,8 @@ class ConditionalWrites:
             support = await self._probed("put_object", header, key)
             if not support.is_decided:
                 warn_of_gap(f"The bucket {self._bucket}", condition)
+            elif condition == ABSENT and await self._is_old_ceph(key):
+                support = _Support(support.formats)
             elif (operation, condition) == ("copy_object", ABSENT):
                 support = await self._probed(operation, header, key)
             elif operation != "put_object":
@@ -183,7 +187,15 @@ class ConditionalWrites:
 
     # --- probing ---------------------------------------------------------------------------------------------------
 
-    def _note_versions(self, operation: str, reply: Any) -> None:
+    async def _is_old_ceph(self, beside: str) -> bool:
+        """Return whether the service is a Ceph that does not take the standard form of `If-Match`."""
+        return (
+            self._is_ceph
+            and _FORMATS["IfMatch"][0] not in (await self._probed("put_object", "IfMatch", beside)).formats
+        )
+
+    def _note_reply(self, operation: str, reply: Any) -> None:
+        self._is_ceph |= reply.get("ResponseMetadata", {}).get("RequestId", "").startswith(_CEPH_REQUEST_ID)
         has_versions = reply.get("VersionId", "null") != "null"
         if operation == "put_object" and has_versions != self._has_versions:
             self._has_versions = has_versions
@@ -224,7 +236,7 @@ class ConditionalWrites:
                     stored.add(key)
                 return None
             stored.add(key)
-            self._note_versions(request, reply)
+            self._note_reply(request, reply)
             return _etag(reply)
 
         unknown = _Support(_FORMATS[header])
