@@ -147,6 +147,7 @@ class Site(ExitStack):
     def server(self, words: Sequence[str], is_ready: Callable[[], object], **variables: str) -> int:
         """Start a program in a new folder, and return its process id once it is ready."""
         log = self.new_folder() / "output"
+        variables["TMPDIR"] = str(log.parent)  # SeaweedFS leaves its logs there
         with log.open("wb") as output:
             process = subprocess.Popen(words, stdout=output, stderr=output, cwd=log.parent, env=os.environ | variables)
         return self.supervise(process, is_ready, log)

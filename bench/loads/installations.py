@@ -99,6 +99,9 @@ def stream_rates(site: Site, client: Properties, threads: int, random_kb: Sequen
     properties = {**client, WRITE_TYPE: "MUST_CACHE"}
     for title, operation in steps.items():
         report = stress(site, properties, "client.StressClientIOBench", f"{files} --operation {operation}")
+        (task,) = report["nodeResults"].values()
+        errors = task["errors"] + task["threadCountResults"][str(threads)]["errors"]
+        assert not errors, f"{operation} has failed: {errors}"
         yield title, float(report["threadCountIoMbps"][str(threads)])
 
 
