@@ -11,15 +11,19 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from pyalluxio.errors import AlluxioError, UfsError
+from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError
 from pyalluxio.journal.entries import PublicationClosedEntry, PublicationEntry
 from pyalluxio.master.cluster.level_rise import LevelRise
+from pyalluxio.master.ops import publish
+from pyalluxio.master.persist import reconciler
 from pyalluxio.master.state import apply, features
 from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, CONFLICTS_FOLDER, overflowed_block_of
+from pyalluxio.worker.ufs import publishing
 from tests.sim.cluster import bucket
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import PERIODIC
@@ -289,6 +293,123 @@ def test_a_request_that_arrives_after_its_failure_changes_nothing(write_type: st
         assert cluster.bucket.content(KEY) == expected
 
     Scripted(script, worker_count=2).run()
+
+
+# --- objects that the reconciler has to leave -------------------------------------------------------------------------
+
+
+async def refuse(effect: Callable[[], object]) -> None:
+    raise UfsAccessDenied("The bucket denies the upload.")
+
+
+@pytest.mark.parametrize("overwrite", [False, True])
+@pytest.mark.parametrize("has_folder", [True, False])
+def test_a_failed_write_may_be_repeated_without_the_cluster(overwrite: bool, has_folder: bool) -> None:
+    """A program that falls back on the bucket stores the same bytes. They were deleted as those of the failed write."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        with changed((cluster.bucket, "upload", refuse)), pytest.raises(AlluxioError, match="denies"):
+            await cluster.write(admin, "CACHE_THROUGH", overwrite=overwrite, mode=0o600)
+        if not has_folder:
+            await admin.delete("/b/0")
+            cluster.bucket.remove(key_of("/b/"))
+            assert not await admin.fs.list_status("/", sync_interval_ms=0)
+        cluster.bucket.store(KEY, data := list(cluster.history.names)[-1])
+        cluster.kill_leader()
+        await asyncio.sleep(30)
+        assert cluster.bucket.content(KEY) == data
+        assert (await admin.fs.get_status(PATH)).mode == 0o600
+
+    Scripted(script).run()
+
+
+def test_a_late_report_deletes_no_persisted_file() -> None:
+    """The leader has found the object by itself, and the file has left the namespace, as by its time to live."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        end = publishing.Publication._end
+
+        async def end_after_a_pause(*arguments: Any, **options: Any) -> None:
+            await asyncio.sleep(15)
+            await end(*arguments, **options)
+
+        with changed((publishing.Publication, "_end", end_after_a_pause)):
+            data = await cluster.write(admin, "ASYNC_THROUGH")
+            await admin.fs.persist(PATH, wait_s=12)
+        await admin.fs.delete(PATH, alluxio_only=True)
+        cluster.faults.count_as_foreign(PATH)
+        await asyncio.sleep(20)
+        assert cluster.bucket.content(KEY) == data
+
+    Scripted(script).run()
+
+
+def test_a_failed_attempt_deletes_no_file_whose_folder_gets_hidden() -> None:
+    """The second attempt has stored it. Then another program's object takes the name of its folder."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        async def fail_once(effect: Callable[[], object]) -> None:
+            del cluster.bucket.upload
+            raise UfsError("The bucket is busy.")
+
+        cluster.bucket.upload = fail_once  # type: ignore[method-assign,assignment]
+        data = await cluster.write(admin, "ASYNC_THROUGH")
+        await admin.fs.persist(PATH, wait_s=60)
+        cluster.bucket.store(key_of("/b"), cluster.new_version(10))
+        assert not (await admin.fs.get_status("/b", sync_interval_ms=0)).is_directory
+        await asyncio.sleep(30)
+        assert cluster.bucket.content(KEY) == data
+        for path in ("/b/0", PATH):
+            cluster.faults.count_as_foreign(path)
+        cluster.bucket.remove(key_of("/b"))
+        await admin.fs.list_status("/b", sync_interval_ms=0)
+
+    Scripted(script).run()
+
+
+def test_many_failed_writes_of_one_key_are_settled_together() -> None:
+    """A program repeats a denied write. The work grew with the cube of its attempts, and each read the object."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        leader = cluster.serving_master()
+        assert leader is not None
+        count, published = 20, leader.file_system.published
+        with changed((cluster.bucket, "upload", refuse)):
+            for _ in range(count):
+                with pytest.raises(AlluxioError, match="denies"):
+                    await cluster.write(admin, "CACHE_THROUGH")
+        assert len(published.open) == count
+        cluster.put_foreign()
+        decide, read = Mock(wraps=publish.holder_of), Mock(wraps=reconciler.digest_of)
+        with changed((publish, "holder_of", decide), (reconciler, "digest_of", read)):
+            await asyncio.sleep(25)
+        assert (len(published.open), read.call_count, decide.call_count <= 10 * count) == (0, 1, True)
+        await admin.fs.get_status(PATH, sync_interval_ms=0)
+
+    Scripted(script).run()
+
+
+def test_long_comparisons_end_although_there_are_many(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each new one cancelled the oldest, so the large shards of a checkpoint were read for ever."""
+    digest_of = reconciler.digest_of
+
+    async def slow_digest_of(*place: Any) -> Any:
+        await asyncio.sleep(15)
+        return await digest_of(*place)
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        leader = cluster.serving_master()
+        assert leader is not None
+        for path in (PATH, "/a/1"):
+            with changed((cluster.bucket, "upload", refuse)), pytest.raises(AlluxioError, match="denies"):
+                await cluster.write(admin, "CACHE_THROUGH", path)
+            cluster.bucket.store(key_of(path), list(cluster.history.names)[-1])
+        await asyncio.sleep(45)
+        assert not leader.file_system.published.open
+
+    monkeypatch.setattr(reconciler, "digest_of", slow_digest_of)
+    monkeypatch.setattr(reconciler, "COMPARISONS_MAX", 1)
+    Scripted(script).run()
 
 
 # --- overflowed blocks -----------------------------------------------------------------------------------------------

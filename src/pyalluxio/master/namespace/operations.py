@@ -548,6 +548,8 @@ class FileSystemMaster:
             planned: DeletePlan | None = await self.read_in_parts(user, plan)
             if planned is not None and begun is None and not is_given_up and await self._settle(lock):
                 planned = await self.read_in_parts(user, plan)
+            if request.unfinished_id is not None and self.published.open:
+                await self.published.reconciler.give_up(request.unfinished_id)
             if request.alluxio_only and not is_given_up and self.published.below(lock.paths):
                 with self.view(user) as context:
                     is_new = not context.is_done(request.operation_id) and delete.check(context, request)

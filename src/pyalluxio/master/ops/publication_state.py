@@ -151,7 +151,17 @@ class Publication:
         if state is State.STORED and stored is not None:
             length, content_hash = stored.length_bytes, stored.content_hash
             self.entry = replace(self.entry, length=length, content_hash=content_hash, is_stored=True)
+            self.spare(False)
         self.state = state or self.state
+
+    def spare(self, is_spared: bool) -> None:
+        """Say whether the object stays without its file, if it is one that could be taken back.
+
+        A writer that has seen its write fail may store the same bytes without the cluster, and they have no author. So
+        they are spared, until the request is reported after all or the write is repeated through the cluster.
+        """
+        if self.entry.may_overwrite and not self.entry.replaced_hash:
+            self.entry = replace(self.entry, is_final=is_spared)
 
     def recognize(self, there: Content | None) -> Found | None:
         """Return what the object at the key is; None if only its bytes can tell.

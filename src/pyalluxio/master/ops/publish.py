@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import suppress
+
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import FailedPrecondition, FileDoesNotExist
+from pyalluxio.errors import FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
@@ -18,7 +21,7 @@ from pyalluxio.master.ops import load_metadata, older_version, persist_done, syn
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
-from pyalluxio.master.ops.publication_state import Holder, Kind
+from pyalluxio.master.ops.publication_state import Holder, Kind, Publication, State
 from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features, intents
@@ -43,6 +46,15 @@ def close(context: OpContext, key: tuple[int, int]) -> None:
     """Remove a publication from the journal, if it is there."""
     if context.tx.get(PUBLICATIONS, key) is not None:
         context.emit(PublicationClosedEntry(*key))
+
+
+def spare(context: OpContext, publications: Iterable[Publication], is_spared: bool) -> None:
+    """Journal `Publication.spare` for those whose outcome is unknown."""
+    for each in publications:
+        if each.state is State.UNKNOWN and not paths.is_temporary(each.entry.path):
+            each.spare(is_spared)
+            if context.tx.get(PUBLICATIONS, each.key) is not None:
+                save(context, each.entry)
 
 
 def file_of(context: ReadContext, entry: PublicationEntry, write: TargetWrite) -> Inode:
@@ -106,7 +118,9 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
     if inode is None or inode.is_directory:
         has_writer = entry.kind == Kind.HIDDEN and context.tx.get(INODES, entry.file_id) is not None
         has_directory = inode_at(context.tx, paths.parent(entry.path)) is not None
-        stays = (entry.is_final or has_writer) and (has_directory or bool(entry.replaced_hash))
+        # A new object goes with its directory, but only if it is certain whose it is.
+        goes_with_directory = not has_directory and not entry.replaced_hash and (entry.is_stored or has_writer)
+        stays = (entry.is_final or has_writer) and not goes_with_directory
         return Holder.OUTDATED if stays else Holder.NOBODY
     is_persisted = inode.persistence_state == PERSISTED
     if is_persisted and inode.completed:
@@ -121,9 +135,18 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
     return Holder.SUCCESSOR if replaces else Holder.NOBODY
 
 
-def adopt(context: OpContext, entry: PublicationEntry, found: FoundStatus, block_size_bytes: int) -> None:
-    """Let a path show an object whose writer has not completed its file, unless the path can have no file now."""
+def adopt(
+    context: OpContext, entry: PublicationEntry, found: FoundStatus, folder: FoundStatus | None, block_size_bytes: int
+) -> None:
+    """Let a path show an object whose writer has not completed its file, unless the path can have no file now.
+
+    folder  the status of the directories that its key implies, if some are missing
+    """
     path, options = entry.path, LoadOptions(block_size_bytes, keeps_permissions=True)
+    if folder is not None:
+        with suppress(InvalidPath, FileDoesNotExist):
+            implied = {each.path: folder for each in load_metadata.missing(context, paths.parent(path))}
+            load_metadata.load_path(context, paths.parent(path), implied, options)
     old, parent = inode_at(context.tx, path), inode_at(context.tx, paths.parent(path))
     has_place = parent is not None and parent.is_directory and (old is None or not old.is_directory)
     if not has_place or load_metadata.problem_of(paths.name(path), found, options):

@@ -35,7 +35,7 @@ from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.get_new_block_id import file_to_write
 from pyalluxio.master.ops.load_metadata import FoundStatus
-from pyalluxio.master.ops.publication_state import Content, Event, Kind, Publication, State
+from pyalluxio.master.ops.publication_state import Content, Event, Holder, Kind, Publication, State
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
@@ -194,17 +194,21 @@ class Publications:
             event is Event.REFUSE and report.kind == Kind.HIDDEN and key not in self._published.open
         ):
             return
-        if (publication := self._published.open.get(key)) is None:
-            self._published.add(publication := Publication(replace(report, is_final=write.only_new)))
-        publication.on(event, stored)
-        gone = None
-        try:
-            with self._master.view() as context:
+        publication, gone = self._published.open.get(key), None
+        with self._master.view() as context:
+            try:
                 publish.file_of(context, report, write)
-        except FileDoesNotExist as error:
-            gone = error
-        if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
-            await self._reconciler.look(publication)
+            except FileDoesNotExist as error:
+                gone = error
+            # The attempt was closed, so its object may be that of a file which has left the namespace to stay stored.
+            is_closed = report.kind == Kind.PERSISTED or publish.is_journaled(context)
+            is_left = is_closed and gone is not None and not paths.is_temporary(report.path)
+            if publication is None and not (is_left and publish.holder_of(context, report, "") is Holder.NOBODY):
+                self._published.add(publication := Publication(replace(report, is_final=write.only_new)))
+        if publication is not None:
+            publication.on(event, stored)
+            if gone is not None or report.kind != Kind.HIDDEN:  # CompleteFile settles a hidden file
+                await self._reconciler.look(publication)
         if gone is not None and report.kind != Kind.PERSISTED:
             raise gone
 
@@ -357,6 +361,12 @@ class Publications:
             lease.on(Event.STORE, Content(entry.length, completion.content_hash or entry.content_hash))
         return own[-1], lease
 
+    def _close_completed(self, context: OpContext, publication: Publication) -> None:
+        entry = publication.entry
+        publish.close(context, publication.key)
+        repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
+        publish.spare(context, repeated, is_spared=False)
+
     async def complete(self, user: str, completion: CompleteFileRequest) -> None:
         """Complete a file at its own path, and close its publication if it has one. Raises like `complete_file.run`."""
         master, locked = self._master, (completion.path,)
@@ -367,7 +377,7 @@ class Publications:
         def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = NO_RESULTS) -> None:
             complete_file.run(context, request, results)
             if publication is not None:
-                publish.close(context, publication.key)
+                self._close_completed(context, publication)
 
         if publication is not None and _has_stored(publication, completion) and self._is_bucket(publication.entry):
             results = UfsResults({completion.path: _as_result(await self._reconciler.status_of_stored(publication))})
@@ -390,7 +400,7 @@ class Publications:
         async def finish(found: FoundStatus | None, lock: PathLock) -> None:
             def run(context: OpContext) -> None:
                 target_write.finish(context, completion, move, _as_result(found))
-                publish.close(context, publication.key)
+                self._close_completed(context, publication)
 
             try:
                 await master.write(user, run, locked, lock)

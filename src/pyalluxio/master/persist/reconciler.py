@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -40,7 +40,7 @@ log = logging.getLogger(__name__)
 PAUSES_S = (3.0, 15.0, 60.0)
 OPEN_MAX = 10_000
 LOOKS_AT_ONCE = 8
-COMPARISONS_MAX = 64
+COMPARISONS_MAX = 64  # at once
 # A path is not kept locked for longer while its object is read. The comparison goes on, and the next look uses it.
 COMPARISON_WAIT_S = 5.0
 
@@ -77,12 +77,16 @@ class Reconciler:
         self._waiting = waiting
         self._needs_overflowed = needs_overflowed
         self._block_size_bytes = block_size_bytes
-        self._comparisons: dict[tuple[Publication, Content], asyncio.Future[bool]] = {}
+        # By path: of the object that was last seen there, and by their ids of waiting files that have announced none.
+        self._digests: dict[str, dict[Content | int, asyncio.Future[str]]] = {}
+        self._reading = asyncio.Semaphore(COMPARISONS_MAX)
         master.published.reconciler = self
 
     def take_over(self) -> None:
         """Load the open publications of earlier leaders, before anything else uses an under storage."""
         self._published.clear()
+        for path in list(self._digests):
+            self._forget_digests(path)
         with self._master.view() as context:
             for _, entry in context.tx.scan(PUBLICATIONS):
                 self._published.add(Publication(entry))
@@ -96,7 +100,7 @@ class Reconciler:
             unattended = list(filter(_is_unattended, self._published.open.values()))
             for each in unattended:
                 each.due_s = each.due_s or now_s() + PAUSES_S[0]
-            due = [each for each in unattended[-OPEN_MAX:] if (each.due_s or 0) <= now_s()]
+            due = [each for each in unattended[-OPEN_MAX:] if _is_due(each)]
             await in_parallel([partial(self._check, each) for each in due], LOOKS_AT_ONCE)
             if surplus := unattended[:-OPEN_MAX]:
                 log.warning("More than %d writes have no known outcome; the oldest are no longer watched.", OPEN_MAX)
@@ -105,11 +109,13 @@ class Reconciler:
     async def _check(self, publication: Publication) -> None:
         await asyncio.sleep(0)
         entry, look_count = publication.entry, publication.look_count
+        if not _is_due(publication) or self._master.locks.is_held(entry.path):
+            return  # one look counts for all attempts at a key
         try:
-            if self._master.mount_by_id(entry.mount_id) is None:
+            if not self._has_its_mount(publication):
                 await self._close([publication])
             elif publication.state is not State.CLOSED and not self._has_to_wait(publication):
-                await self.look(publication, counts=True)
+                await self.look(publication)
         except AlluxioError as error:
             is_refused = not error.may_pass if isinstance(error, StorageFailed) else isinstance(error, REFUSALS)
             publication.look_count = look_count + is_refused
@@ -121,9 +127,13 @@ class Reconciler:
         has_looked = look_count < publication.look_count < len(PAUSES_S)
         publication.due_s = now_s() + PAUSES_S[publication.look_count if has_looked else 0]
 
+    def _has_its_mount(self, publication: Publication) -> bool:
+        with self._master.view() as context:
+            return context.mounts.mount_of(publication.entry.path).mount_id == publication.entry.mount_id
+
     def _has_to_wait(self, publication: Publication) -> bool:
         entry = publication.entry
-        if self._master.under_storages.health(entry.mount_id).is_away or self._master.locks.is_held(entry.path):
+        if self._master.under_storages.health(entry.mount_id).is_away:
             return True
         if entry.kind == Kind.OVERFLOWED:
             return self._needs_overflowed(entry.path)
@@ -131,10 +141,9 @@ class Reconciler:
             inode = inode_at(context.tx, entry.path)
         return inode is not None and inode.id == publication.awaited_id and not inode.completed
 
-    async def look(self, publication: Publication, *, counts: bool = False) -> None:
+    async def look(self, publication: Publication) -> None:
         """Lock the path of a publication, and settle it. Raises StorageFailed."""
         async with self._master.locks.hold((publication.entry.path,), LOCK_TIMEOUT_S) as lock:
-            publication.look_count += counts
             await self.settle(publication.entry.path, await self.status(publication), lock)
 
     # --- under the caller's lock -------------------------------------------------------------------------------------
@@ -154,23 +163,34 @@ class Reconciler:
         """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay."""
         await self._close(self._published.below(lock.paths))
 
+    async def give_up(self, file_id: int) -> None:
+        """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
+        own = [each for key, each in self._published.open.items() if key[0] == file_id and each.state is State.UNKNOWN]
+        if own := [each for each in own if self._has_its_mount(each) and self._place_of(each)[0].is_object_store]:
+            await self._master.write(None, partial(publish.spare, publications=own, is_spared=True))
+
     async def settle(self, path: str, found: FoundStatus | None, lock: PathLock) -> FoundStatus | None:
         """Take the steps of all publications at a path, given its stored status; return that status afterwards."""
         await self._master.pipeline.submit(lambda batch: None)  # changes from before the lock are committed
         left = {each: await self._recognize(each, found) for each in self._published.at(path) if self._may_settle(each)}
+        for each in filter(_is_due, left):
+            each.look_count += 1
+            each.due_s = now_s() + PAUSES_S[each.look_count if each.look_count < len(PAUSES_S) else 0]
         while left:
-            decisions = {each: self._decide(each, what, found) for each, what in left.items()}
-            first = min(decisions.items(), key=lambda item: item[1][0].value)[0]
-            await self._take_step(first, *decisions[first], found, lock)
-            del left[first]
-            if decisions[first][0] is Step.DELETE:
-                found, left = None, dict.fromkeys(left, Found.NOTHING)
+            decisions = [(each, *self._decide(each, what, found)) for each, what in left.items()]
+            for each, step, then in sorted(decisions, key=lambda decision: decision[1].value):
+                await self._take_step(each, step, then, found, lock)
+                del left[each]
+                if step is Step.DELETE:
+                    found, left = None, dict.fromkeys(left, Found.NOTHING)
+                if step is not Step.NONE:
+                    break  # the others have to decide again
         return found
 
     def _may_settle(self, publication: Publication) -> bool:
         entry = publication.entry
         is_needed = entry.kind == Kind.OVERFLOWED and self._needs_overflowed(entry.path)
-        return _is_unattended(publication) and not is_needed and self._master.mount_by_id(entry.mount_id) is not None
+        return _is_unattended(publication) and not is_needed and self._has_its_mount(publication)
 
     def _decide(self, publication: Publication, what: Found, found: FoundStatus | None) -> tuple[Step, State]:
         with self._master.view() as context:
@@ -208,8 +228,9 @@ class Reconciler:
         elif step is Step.DELETE and found is not None:
             async with fence.confirmed():
                 await self._delete(publication, found)
+        folder = await self._missing_folder(publication) if step is Step.ADOPT else None
         fence.check()
-        commit = partial(self._commit, publication, step, then, found, results)
+        commit = partial(self._commit, publication, step, then, found, folder, results)
         why = await master.write(None, commit, (entry.path,), lock)
         if then is State.CLOSED:
             self.closed(publication)
@@ -226,6 +247,7 @@ class Reconciler:
         step: Step,
         then: State,
         found: FoundStatus | None,
+        folder: FoundStatus | None,
         results: UfsResults,
         context: OpContext,
     ) -> str:
@@ -239,7 +261,7 @@ class Reconciler:
                 write_through.record_published(context, entry.file_id, entry.length, entry.content_hash)
                 publish.save(context, entry)
             case Step.ADOPT if found is not None:
-                publish.adopt(context, entry, found, self._block_size_bytes)
+                publish.adopt(context, entry, found, folder, self._block_size_bytes)
             case Step.INHERIT if inode is not None and found is not None:
                 older_version.replace(context, inode, found.fingerprint)
             case Step.DISOWN:
@@ -256,8 +278,8 @@ class Reconciler:
         """Forget a publication that is no longer in the journal."""
         publication.state = State.CLOSED
         self._published.remove(publication)
-        for key in [key for key in self._comparisons if key[0] is publication]:
-            self._comparisons.pop(key).cancel()
+        if not self._published.at(publication.entry.path):
+            self._forget_digests(publication.entry.path)
 
     async def _close(self, publications: list[Publication]) -> None:
         def close(context: OpContext) -> None:
@@ -283,7 +305,6 @@ class Reconciler:
         with self._master.view() as context:
             ufs_path, mount = context.mounts.resolve(publication.entry.path)
         if mount.mount_id != publication.entry.mount_id:
-            self.closed(publication)
             raise FileDoesNotExist(f'"{publication.entry.path}" belongs to another mount point by now; try again.')
         return self._master.under_storages.of_mount(mount.mount_id), ufs_path
 
@@ -298,6 +319,16 @@ class Reconciler:
         (ufs, ufs_path), entry = self._place_of(publication), publication.entry
         status = await ufs.status_of_written(ufs_path, entry.length, entry.content_hash)
         return None if status is None else found_status(ufs, status, paths.name(entry.path))
+
+    async def _missing_folder(self, publication: Publication) -> FoundStatus | None:
+        """Return the status that a bucket gives its folders, if the namespace lacks the one of a publication."""
+        ufs, entry = self._place_of(publication)[0], publication.entry
+        with self._master.view() as context:
+            if not isinstance(ufs, ObjectUfs) or inode_at(context.tx, paths.parent(entry.path)) is not None:
+                return None
+        health = self._master.under_storages.health(entry.mount_id)
+        status = await health.ask(partial(ufs.status_of_directory, "/"), f'"{entry.path}" cannot be looked up')
+        return found_status(ufs, status, "")
 
     async def _delete(self, publication: Publication, found: FoundStatus) -> None:
         ufs, ufs_path = self._place_of(publication)
@@ -322,29 +353,49 @@ class Reconciler:
             return (
                 Found.OWN if entry.kind == Kind.IN_PLACE and entry.may_overwrite and is_unpredictable else Found.OTHER
             )
-        key = (publication, there)
-        if key not in self._comparisons:
-            if len(self._comparisons) >= COMPARISONS_MAX:
-                self._comparisons.pop(next(iter(self._comparisons))).cancel()
-            self._comparisons[key] = quiet_task(self._master.run_in_background(self._has_own_bytes(*key), "compare"))
-        comparison = self._comparisons[key]
-        await asyncio.wait([comparison], timeout=COMPARISON_WAIT_S)
-        if not comparison.done() or comparison.cancelled():
-            raise StorageFailed(f'"{entry.path}" is being compared with a write whose reply was lost; try again.')
-        if (error := comparison.exception()) is not None:
-            self._comparisons.pop(key, None)
-            text = f'"{entry.path}" cannot be compared with a write whose reply was lost: {error}'
-            raise StorageFailed(text, may_pass=not isinstance(error, REFUSALS))
-        return Found.OWN if comparison.result() else Found.OTHER
 
-    async def _has_own_bytes(self, publication: Publication, there: Content) -> bool:
-        own = publication.entry.digest or await self._waiting.digest_of(publication.entry.file_id)
-        return bool(own) and await digest_of(*self._place_of(publication)) == (own, there.content_hash)
+        async def read_object() -> str:
+            digest, content_hash = await digest_of(*self._place_of(publication))
+            return digest if content_hash == there.content_hash else ""
+
+        if any(isinstance(key, Content) and key != there for key in self._digests.get(entry.path, ())):
+            self._forget_digests(entry.path)
+        read_file = partial(self._waiting.digest_of, entry.file_id)
+        own = entry.digest or await self._digest(entry.path, entry.file_id, read_file)
+        return Found.OWN if own and own == await self._digest(entry.path, there, read_object) else Found.OTHER
+
+    async def _digest(self, path: str, key: Content | int, read: Callable[[], Awaitable[str]]) -> str:
+        """Return a digest, which is read once for all attempts at a path. Raises StorageFailed while that goes on."""
+
+        async def read_in_turn() -> str:
+            async with self._reading:
+                return await read()
+
+        digests = self._digests.setdefault(path, {})
+        if key not in digests:
+            digests[key] = quiet_task(self._master.run_in_background(read_in_turn(), "compare"))
+        if not (reading := digests[key]).done():
+            await asyncio.wait([reading], timeout=COMPARISON_WAIT_S)
+        if not reading.done() or reading.cancelled():
+            raise StorageFailed(f'"{path}" is being compared with a write whose reply was lost; try again.')
+        if (error := reading.exception()) is not None:
+            digests.pop(key, None)
+            text = f'"{path}" cannot be compared with a write whose reply was lost: {error}'
+            raise StorageFailed(text, may_pass=not isinstance(error, REFUSALS))
+        return reading.result()
+
+    def _forget_digests(self, path: str) -> None:
+        for reading in self._digests.pop(path, {}).values():
+            reading.cancel()
 
 
 def content_of(found: FoundStatus | None) -> Content | None:
     """Return the object in a status, if it is a file."""
     return None if found is None or found.is_directory else Content(found.length_bytes, found.content_hash or "")
+
+
+def _is_due(publication: Publication) -> bool:
+    return publication.due_s is not None and publication.due_s <= now_s()
 
 
 def _is_unattended(publication: Publication) -> bool:

@@ -28,6 +28,8 @@ class Settler(Protocol):
 
     async def drop_all(self, lock: PathLock) -> None: ...
 
+    async def give_up(self, file_id: int) -> None: ...
+
 
 class PublishedFiles:
     """The open publications, oldest first, and the new files that may replace any object.

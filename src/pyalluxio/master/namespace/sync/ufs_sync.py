@@ -581,6 +581,8 @@ class Metadata:
             case Change.CONFLICT if found is not None:
                 self._report_conflict(path, found)
             case Change.DELETE | Change.RELOAD:
+                if is_reload and self._master.published.open:  # a file hides the directory, whose objects stay
+                    await self._master.published.reconciler.drop_all(lock)
                 forgotten = await self._master.write_long(
                     None, path, lambda context: sync_metadata.delete(context, path), lock
                 )
