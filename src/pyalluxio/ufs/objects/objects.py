@@ -194,7 +194,14 @@ class Objects(ABC):
         return None
 
     async def is_copy(self, source: Stored, target: Stored) -> bool:
-        """Return whether `target` has the content of `source`, or is a copy that was begun and not completed.
+        """Return whether `target` has the content of `source`, or is a copy of any of its versions, complete or not.
+
+        Such a target may be replaced by a new copy. Only `has_same_bytes` allows deleting the source.
+        """
+        return await self.has_same_bytes(source, target)
+
+    async def has_same_bytes(self, source: Stored, target: Stored) -> bool:
+        """Return whether two objects have the same content.
 
         Cost:    reads both up to the first difference: with encryption or parts, equal bytes may have different hashes.
         """

@@ -329,8 +329,8 @@ class ObstoreObjects(Objects):
         try:
             await self._copy_path(source, target, overwrite=condition != ABSENT)
         except AlreadyExists:
-            there = await self.head(target)  # obstore repeats a request whose reply was lost
-            if there is None or not await self.is_copy(source, there):
+            there = await self.head(target)  # a request whose reply was lost is repeated
+            if there is None or not await self.has_same_bytes(source, there):
                 raise ABSENT.failure(f"{self._place.bucket}/{target}") from None
         return None
 
