@@ -81,6 +81,12 @@ async def test_one_setting_is_enough_for_a_private_authority(
     await use_both_libraries(s3, with_tls(odd), scheme)
 
 
+async def test_a_bundle_may_be_a_folder(s3: S3Server, odd: OddService, tmp_path: Path) -> None:
+    """`requests` documents that, and hosts set its variable for other programs."""
+    os.environ["REQUESTS_CA_BUNDLE"] = str(tmp_path)
+    await use_both_libraries(s3, with_tls(odd), "gs")
+
+
 async def test_another_authority_is_not_trusted(s3: S3Server, odd: OddService, tmp_path: Path) -> None:
     """Any server on the way could read and change the files."""
     os.environ["AWS_CA_BUNDLE"] = str(Authority(tmp_path, "other").file)

@@ -30,6 +30,8 @@ Config = Mapping[str, str]
 
 _ALIASES = {"access_key": "account_key", "master_key": "account_key", "sas_key": "sas_token"}
 _ALIASES |= {"authority_id": "tenant_id", "identity_endpoint": "msi_endpoint"}
+# Without STORAGE_ in their names these are the secrets of other services, such as AZURE_TOKEN of Azure DevOps.
+_ONLY_OF_STORAGE = ("account_key", "sas_token", "token")
 # Each kind of credentials, by its name in AZURE_CREDENTIAL_TYPE, and the settings that select it.
 _KINDS = {
     "anonymous": {"skip_signature"},
@@ -98,7 +100,9 @@ def _of_environment() -> dict[str, str]:
     for variable, text in os.environ.items():
         if variable.startswith("AZURE_") and text.lower() not in ("", "0", "false", "off", "no", "n"):
             name = variable.lower().removeprefix("azure_").removeprefix("storage_")
-            config.setdefault(_ALIASES.get(name, name), text)
+            name = _ALIASES.get(name, name)
+            if variable.startswith("AZURE_STORAGE_") or name not in _ONLY_OF_STORAGE:
+                config.setdefault(name, text)
     return config
 
 

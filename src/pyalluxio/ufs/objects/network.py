@@ -111,13 +111,19 @@ def _authorities(aws_bundle: str | None) -> bytes:
     """Return the system's authorities, or those of SSL_CERT_FILE and SSL_CERT_DIR, and those of the named bundles."""
     certificates = _named_certificates("SSL_CERT_FILE", os.environ.get("SSL_CERT_FILE"))
     for folder in filter(None, os.environ.get("SSL_CERT_DIR", "").split(os.pathsep)):
-        for file in sorted(Path(folder).glob("*")):
-            with contextlib.suppress(OSError):  # a folder, or a broken link
-                certificates += _CERTIFICATE.findall(file.read_bytes())
+        certificates += _certificates_in(Path(folder))
     certificates = certificates or _system_certificates()
     certificates += _named_certificates("AWS_CA_BUNDLE or the profile's ca_bundle", aws_bundle)
     certificates += _named_certificates("REQUESTS_CA_BUNDLE", os.environ.get("REQUESTS_CA_BUNDLE"))
     return b"\n".join(dict.fromkeys(certificates)) + b"\n"
+
+
+def _certificates_in(folder: Path) -> list[bytes]:
+    certificates = []
+    for file in sorted(folder.glob("*")):
+        with contextlib.suppress(OSError):  # a folder, or a broken link
+            certificates += _CERTIFICATE.findall(file.read_bytes())
+    return certificates
 
 
 def _system_certificates() -> list[bytes]:
@@ -135,7 +141,8 @@ def _named_certificates(setting: str, path: str | None) -> list[bytes]:
     if not path:
         return []
     try:
-        certificates = _CERTIFICATE.findall(Path(path).expanduser().read_bytes())
+        named = Path(path).expanduser()
+        certificates = _certificates_in(named) if named.is_dir() else _CERTIFICATE.findall(named.read_bytes())
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=b"\n".join(certificates).decode("ascii"))
     except (ssl.SSLError, ValueError):
         problem = "is not a list of certificates in PEM"
