@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import functools
 import hashlib
 import json
 import os
 import random
+import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
@@ -20,7 +22,7 @@ from tests.support.storage.azure_server import HOST, KEY, AzureServer
 from tests.support.storage.contract import UfsContract, put
 from tests.support.storage.keys_of_others import Keys, Put, check_full_placeholders, check_strange_keys
 from tests.support.storage.odd_service import Answer, OddService, Request, odd_service
-from tests.support.waiting import pace
+from tests.support.waiting import pace, until
 
 from pyalluxio import ufs
 from pyalluxio.conf import Configuration
@@ -224,8 +226,9 @@ APPLICATION = {"AZURE_CLIENT_ID": "an id", "AZURE_TENANT_ID": "tenant"}
         (APPLICATION | {"AZURE_CLIENT_SECRET": "another"}, "client_secret=another"),
         (APPLICATION | {"AZURE_FEDERATED_TOKEN_FILE": "jwt"}, "client_assertion=of-the-pod"),
         ({"AZURE_CLIENT_ID": "assigned"}, "client_id=assigned"),
+        ({"AZURE_TOKEN": "of DevOps", "AZURE_ACCESS_KEY": KEY, "AZURE_SAS_TOKEN": "sig=1"}, "/machine/token"),
     ],
-    ids=["options", "application", "workload identity", "managed identity"],
+    ids=["options", "application", "workload identity", "managed identity", "secrets of other services"],
 )
 async def test_an_identity_may_ask_for_every_name(
     odd: OddService,
@@ -263,6 +266,57 @@ async def test_an_identity_may_ask_for_every_name(
     }
 
 
+@pytest.mark.parametrize("source", ["token", "az", "fabric", "app service"])
+async def test_further_sources_of_tokens(
+    odd: OddService, without_key: dict[str, str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path, source: str
+) -> None:
+    """Mounts of 0.3 had these from obstore."""
+    claims = base64.urlsafe_b64encode(b'{"exp": 4070908800}').decode().rstrip("=")
+    token = f"header.{claims}.signature"
+    reply = json.dumps({"accessToken": token, "expiresOn": "2099-01-01 00:00:00.000000"})
+    (tmp_path / "az").write_text(f"#!/bin/sh\necho '{reply}'\n")
+    (tmp_path / "az").chmod(0o700)
+    fabric = {f"AZURE_FABRIC_{name}": "fabric" for name in ("WORKLOAD_HOST", "SESSION_TOKEN", "CLUSTER_IDENTIFIER")}
+    variables = {
+        "token": {"AZURE_STORAGE_TOKEN": token},
+        "az": {"AZURE_USE_AZURE_CLI": "true", "PATH": str(tmp_path)},
+        "fabric": fabric | {"AZURE_FABRIC_TOKEN_SERVICE_URL": f"{odd.endpoint}/login"},
+        "app service": {"IDENTITY_ENDPOINT": f"{odd.endpoint}/app", "IDENTITY_HEADER": "app"},
+    }
+    for name, text in variables[source].items():
+        monkeypatch.setenv(name, text)
+    of_app = Answer(200, json.dumps({"access_token": token, "expires_on": "4070908800"}).encode())
+    odd.answer(lambda request: request.path == "/app" and request.headers["x-identity-header"] == "app", of_app)
+    odd.answer(lambda request: request.headers.get("x-ms-partner-token") == "fabric", Answer(200, token.encode()))
+    odd.answer(lambda request: request.headers.get("authorization") != f"Bearer {token}", Answer(403))
+    odd.answer(lambda request: request.method == "HEAD", Answer(404))
+    odd.answer(bool, Answer(200, b"<EnumerationResults/>"))
+    assert await ufs.open(f"abfs://files@{HOST}", without_key).status("/f") is None
+
+
+async def test_a_cancelled_deletion_is_not_repeated(
+    azure: AzureServer, odd: OddService, container: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its thread went on, and deleted the version that was written next."""
+    monkeypatch.setattr("pyalluxio.ufs.azure.requests.CONNECTIONS_MAX", 1)
+    store, is_replaced = ufs.open(f"abfs://{container}@{HOST}", azure.options_at(odd.endpoint)), threading.Event()
+
+    def fail_late(request: Request) -> Answer:
+        is_replaced.wait(60)
+        return Answer(503)
+
+    odd.serve(lambda request: request.method == "DELETE", fail_late, times=1)
+    azure.put(container, "f", b"old")
+    deleting = asyncio.create_task(store.delete_file("/f"))
+    await until(lambda: odd.seen(lambda request: request.method == "DELETE"), what="the first attempt")
+    deleting.cancel()
+    await asyncio.wait([deleting])
+    azure.put(container, "f", b"newer")
+    is_replaced.set()
+    await store.list("/")  # waits for the only thread
+    assert await store.read("/f", 0, 9) == b"newer"
+
+
 async def test_only_the_copied_version_is_deleted(azure: AzureServer, odd: OddService, container: str) -> None:
     """Between a look at a blob and its deletion another program may replace it: only a condition has no such gap."""
     root = f"abfs://{container}@{HOST}"
@@ -289,6 +343,20 @@ async def test_a_copy_waits_for_one_that_was_interrupted(azure: AzureServer, odd
     odd.answer(lambda request: "x-ms-copy-source" in request.headers, Answer(409, refusal), times=1)
     await store.rename_file(f"{root}/old", f"{root}/new")
     assert azure.keys(container) == ["new"]
+
+
+async def test_a_copy_of_an_earlier_version_is_another_file(azure: AzureServer, container: str) -> None:
+    """Such a backup names its source. A rename onto it took it for its own copy, and deleted the only new version."""
+    root = f"abfs://{container}@{HOST}"
+    store = ufs.open(root, azure.options_at(azure.endpoint))
+    assert isinstance(store, ObjectUfs)
+    azure.put(container, "f", b"old")
+    await store.rename_file("/f", "/backup")
+    azure.put(container, "f", b"new")
+    found = await store.object_to_move("/f", "/backup", may_be_directory=False)
+    with pytest.raises(ConditionFailed):
+        await store.move_object(found, "/backup", ABSENT, lambda old, new: None)
+    assert [await store.read(path, 0, 9) for path in ("/f", "/backup")] == [b"new", b"old"]
 
 
 async def test_a_sas_for_reading(

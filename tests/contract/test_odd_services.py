@@ -96,6 +96,38 @@ async def test_a_service_that_is_busy_is_asked_again(store: Ufs, odd: OddService
     assert len(odd.seen(lambda request: request.method == "PUT")) == 2
 
 
+@pytest.mark.parametrize(
+    "refusal",
+    [Answer(408), Answer(522), s3_error(400, "BadDigest"), s3_error(400, "KMS.ThrottlingException")],
+)
+async def test_the_table_decides_which_writes_are_repeated(store: Ufs, odd: OddService, refusal: Answer) -> None:
+    """botocore's own list lacks these, so one of them failed a write."""
+    odd.answer(lambda request: request.method == "PUT", refusal, times=1)
+    await put(store, "/f", b"data")
+    assert await store.read("/f", 0, 9) == b"data"
+
+
+async def test_a_cancelled_write_is_not_repeated(odd: OddService, s3: S3Server, bucket: str) -> None:
+    """Its thread went on, and replaced the version that was written next."""
+    store = ufs.open(f"s3://{bucket}", options(s3, odd, admin_threads_max="1"))
+    is_replaced = threading.Event()
+
+    def fail_late(request: Request) -> Answer:
+        is_replaced.wait(60)
+        return Answer(503)
+
+    odd.serve(lambda request: request.method == "PUT", fail_late, times=1)
+    writing = asyncio.create_task(put(store, "/f", b"given up"))
+    await until(lambda: odd.seen(lambda request: request.method == "PUT"), what="the first attempt")
+    writing.cancel()
+    await asyncio.wait([writing])
+    s3.put(bucket, "f", b"newer")
+    is_replaced.set()
+    await store.list("/")  # waits for the only thread
+    assert await store.read("/f", 0, 9) == b"newer"
+    await store.close()
+
+
 async def test_a_stream_that_hangs_for_a_while_is_whole(store: Ufs, odd: OddService) -> None:
     """Bytes that come late are not the end of the file: the rest would be cached as missing."""
     data = bytes(range(256)) * 8192

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import hashlib
 import hmac
@@ -21,6 +20,7 @@ from pyalluxio.ufs.azure.settings import AzureSettings
 from pyalluxio.ufs.objects.http_connections import CONNECTIONS_MAX, document_in
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply
+from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.tokens import Send
 from pyalluxio.ufs.objects.unusual_keys import quoted
 
@@ -79,7 +79,7 @@ class AzureRequests:
 
         limits, headers = urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=wait_s), {**headers, **self.encryption}
         send = partial(self._ask, "PUT", key, headers, query, body, retries=False, timeout=limits)
-        found: Mapping[str, str] = (await asyncio.get_running_loop().run_in_executor(self._uploading, send)).headers
+        found: Mapping[str, str] = (await in_thread(self._uploading, send)).headers
         return found
 
     def close(self) -> None:
@@ -87,7 +87,7 @@ class AzureRequests:
             threads.shutdown(wait=False, cancel_futures=True)
 
     async def _in_thread(self, *arguments: Any) -> Any:
-        return await asyncio.get_running_loop().run_in_executor(self._threads, lambda: self._ask(*arguments))
+        return await in_thread(self._threads, lambda: self._ask(*arguments))
 
     def _ask(
         self,

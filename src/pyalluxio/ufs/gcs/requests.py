@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import re
 from collections.abc import Callable, Mapping
@@ -20,6 +19,7 @@ from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S
 from pyalluxio.ufs.objects.object_errors import ErrorReply, Place, translated
 from pyalluxio.ufs.objects.objects import Page, Stored
 from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
+from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.tokens import Send, Tokens
 from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
 
@@ -95,7 +95,7 @@ class GcsRequests(UnusualKeys):
 
     async def _in_thread(self, call: Callable[[], _T], key: str) -> _T:
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._threads, call)
+            return await in_thread(self._threads, call)
         except Exception as error:
             raise translated(error, self._place, f"{self._place.bucket}/{key}") from None
 

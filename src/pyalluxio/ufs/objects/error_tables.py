@@ -64,7 +64,8 @@ S3 = _by_code(
             BadDigest ConditionalRequestConflict IncompleteBody InternalError InvalidRange KMS.KMSInternalException
             KMS.ThrottlingException NoSuchUpload OperationAborted RequestLimitExceeded RequestThrottled RequestTimeout
             ServiceUnavailable SlowDown Throttling ThrottlingException IDPCommunicationError
-            XAmzContentChecksumMismatch XAmzContentSHA256Mismatch""",
+            XAmzContentChecksumMismatch XAmzContentSHA256Mismatch BandwidthLimitExceeded PriorRequestNotComplete
+            RequestThrottledException RequestTimeoutException ThrottledException TooManyRequestsException""",
         Cause.CLOCK: "RequestTimeTooSkewed",
         Cause.ABSENT: "NoSuchKey NotFound",
         Cause.CONDITION: "PreconditionFailed",

@@ -11,6 +11,7 @@ from xml.etree import ElementTree as ET
 
 from pyalluxio.ufs.objects.error_tables import REPEATED_STATUSES
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
 
 RETRIES = 3
 CONNECTIONS_MAX = 32  # that are kept open
@@ -50,10 +51,15 @@ def document_in(reply: Any, name: str) -> ET.Element:
 def _pool(network: Network, proxy: str | None) -> Any:
     import urllib3
 
+    class Retry(urllib3.Retry):
+        def sleep(self, response: Any = None) -> None:
+            super().sleep(response)
+            stop_if_cancelled()
+
     logging.getLogger("urllib3").setLevel(logging.ERROR)  # it logs the URL of each retry, which may have a SAS
     options: dict[str, Any] = {
         "timeout": urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=READ_TIMEOUT_S),
-        "retries": urllib3.Retry(
+        "retries": Retry(
             RETRIES,
             status_forcelist=REPEATED_STATUSES,
             allowed_methods=None,

@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 
 CONFLICT_RETRIES = RetryPolicy.counted(6, 50, 1_000)
 _CONFLICTS = ("ConditionalRequestConflict", "OperationAborted")
-# Ceph 16 answers the loser of a race with 500, and botocore stops repeating those when there are many.
+# Ceph 16 answers the loser of a race with 500, also more often than a request is repeated.
 _LOST_RACE = "UnknownError"
 _CEPH_REQUEST_ID = "tx00000"  # its gateway pads a number of 64 bits to 21 hexadecimal digits
 

@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import base64
 import hashlib
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 
+from pyalluxio.retry import RetryPolicy
+from pyalluxio.ufs.objects.error_tables import Cause, cause_of
 from pyalluxio.ufs.objects.obstore_objects import SMALL_BYTES
 from pyalluxio.ufs.objects.packed_objects import ACCEPT_GZIP
+from pyalluxio.ufs.objects.request_threads import stop_if_cancelled
 from pyalluxio.ufs.s3 import listing
 from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 HARMLESS_ATTEMPTS = "HarmlessAttempts"
 AS_STORED = "AsStored"  # an argument of reads: do not unpack the object, see `packed_objects.py`
 _HASHED_AT_ONCE_BYTES = 64 << 10
+_PAUSES = RetryPolicy.endless(100, 5_000)
+# What may succeed after these is another request, such as a new upload.
+_LEFT_TO_CALLER = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE)
 
 
 def register(events: Any, settings: S3Settings) -> None:
@@ -33,6 +40,8 @@ def register(events: Any, settings: S3Settings) -> None:
     events.register_first("request-created.s3.PutObject", _send_small_body_at_once)
     events.register_last("request-created.s3", _accept_gzip)
     events.register_first("needs-retry.s3", _count_harmless_attempts)
+    events.register_last("needs-retry.s3", partial(_repeat_by_table, settings))
+    events.register("before-send.s3", stop_if_cancelled)
 
 
 def _follow_no_redirect(context: dict[str, Any], **_: Any) -> None:
@@ -54,8 +63,17 @@ def _accept_gzip(request: Any, **_: Any) -> None:
             request.headers[name] = text
 
 
+def _repeat_by_table(settings: S3Settings, response: Any, attempts: int, **_: Any) -> float | None:
+    """Return the pause before the next attempt after a passing error, of which botocore knows only some."""
+    if response is None or attempts > settings.retries:
+        return None
+    status, code = response[0].status_code, response[1].get("Error", {}).get("Code") or ""
+    is_repeated = status not in _LEFT_TO_CALLER and cause_of(settings.place.service, code, status) is Cause.PASSING
+    return _PAUSES.pause_s(attempts) if is_repeated else None
+
+
 def _count_harmless_attempts(response: Any, caught_exception: Any, request_dict: Any, **_: Any) -> None:
-    """Note in each reply how many earlier attempts certainly did nothing: they were throttled, or never sent."""
+    """Note in each reply how many earlier attempts certainly did nothing: they were refused, or never sent."""
     from botocore.exceptions import ConnectTimeoutError, EndpointConnectionError
 
     context = request_dict["context"]
@@ -66,7 +84,7 @@ def _count_harmless_attempts(response: Any, caught_exception: Any, request_dict:
         http, parsed = response
         parsed.setdefault("ResponseMetadata", {})[HARMLESS_ATTEMPTS] = count
         is_slow_down = parsed.get("Error", {}).get("Code") == "SlowDown"
-        is_harmless = is_slow_down or http.status_code == HTTPStatus.TOO_MANY_REQUESTS
+        is_harmless = is_slow_down or http.status_code in (HTTPStatus.BAD_REQUEST, HTTPStatus.TOO_MANY_REQUESTS)
     context[HARMLESS_ATTEMPTS] = count + is_harmless
 
 

@@ -30,6 +30,7 @@ from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_rep
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
 from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
+from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.unusual_keys import is_path
 from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_reply
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
@@ -179,7 +180,7 @@ class S3Objects(ObstoreObjects):
         client = connection.patient if is_slow else connection.client
         call = functools.partial(getattr(client, operation), Bucket=self._bucket, **arguments)
         threads = self._slow_threads if is_slow else self._threads
-        request = functools.partial(asyncio.get_running_loop().run_in_executor, threads, call)
+        request = functools.partial(in_thread, threads, call)
         if operation == "head_object":
             return await self.hedged.send(hedged_requests.HEAD, request)
         if operation in ("list_objects", "list_objects_v2"):
@@ -277,8 +278,9 @@ class S3Objects(ObstoreObjects):
 
         await self.limiter.request(1)
         try:
-            run = asyncio.get_running_loop().run_in_executor
-            found, content, reply = await self._with_connection(lambda connection: run(self._threads, get, connection))
+            found, content, reply = await self._with_connection(
+                lambda connection: in_thread(self._threads, functools.partial(get, connection))
+            )
         except Exception as error:
             raise await self._explained(error, key) from None
         await self.limiter.transfer(len(content or b"") - 1)
@@ -526,7 +528,7 @@ class S3Objects(ObstoreObjects):
 
         async def find_own() -> str | None:
             there = await self.head(target)
-            return there.content_hash if there is not None and await self.is_copy(source, there) else None
+            return there.content_hash if there is not None and await self.has_same_bytes(source, there) else None
 
         arguments |= {"CopySource": self.place_of(source.key), **dict(source.copy_arguments or ())}
         if condition is not None:

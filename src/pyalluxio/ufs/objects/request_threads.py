@@ -1,0 +1,33 @@
+"""Runs the requests of botocore and urllib3 in threads, and ends their retries when the caller is cancelled.
+
+A thread cannot be cancelled. It would repeat a write or deletion for minutes, and destroy a version stored since.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor
+from contextvars import Context, ContextVar
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+_cancelled: ContextVar[threading.Event | None] = ContextVar("cancelled", default=None)
+
+
+async def in_thread(threads: Executor, request: Callable[[], _T]) -> _T:
+    """Return the result of a blocking request. After a cancellation, only the attempt that is under way continues."""
+    cancelled, context = threading.Event(), Context()
+    context.run(_cancelled.set, cancelled)
+    try:
+        return await asyncio.get_running_loop().run_in_executor(threads, context.run, request)
+    finally:
+        cancelled.set()
+
+
+def stop_if_cancelled(**_: object) -> None:
+    """Call this before each attempt. Its exception is none that a library would handle."""
+    if (cancelled := _cancelled.get()) is not None and cancelled.is_set():
+        raise asyncio.CancelledError
