@@ -509,6 +509,7 @@ class PublicationEntry(Struct):
     replaced_hash  of the object that it replaces, "" for none; `replaced_id` is the file that a hidden one replaces
     may_overwrite  its writer has no condition
     is_final       the object stays even if its writer fails; its file then gets `acl` and `xattr`
+    keeps_acl      `acl` is that of the file at `path`, whose later changes count
     """
 
     file_id: int
@@ -526,6 +527,7 @@ class PublicationEntry(Struct):
     is_stored: bool = False
     acl: AccessControlList | None = None
     xattr: dict[str, bytes] | None = None
+    keeps_acl: bool = False
 
 
 class PublicationClosedEntry(Struct):

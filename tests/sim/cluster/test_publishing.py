@@ -220,6 +220,29 @@ def test_the_overwrite_of_a_killed_writer_has_its_owner_and_mode(victims: str) -
     Scripted(script).run()
 
 
+def test_an_unsettled_overwrite_undoes_no_later_chmod() -> None:
+    """The file got back the permissions that it had when the write began."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        held: list[Callable[[], object]] = []
+
+        async def hold(effect: Callable[[], object]) -> None:
+            held.append(effect)
+            raise UfsAccessDenied("The request is held up, and its repetition is denied.")
+
+        old = await cluster.write(admin, "CACHE_THROUGH", mode=0o644)
+        with changed((cluster.bucket, "upload", hold)), pytest.raises(AlluxioError, match="held up"):
+            await cluster.write(admin, "CACHE_THROUGH")
+        await admin.fs.set_attribute(PATH, mode=0o600)
+        held[0]()
+        cluster.kill_leader()
+        await asyncio.sleep(15)
+        assert await admin.read_whole(PATH) != old
+        assert (await admin.fs.get_status(PATH)).mode == 0o600
+
+    Scripted(script).run()
+
+
 @pytest.mark.parametrize("moment", ["before it persists", "while it persists"])
 def test_rm_keeps_the_stored_version_right_after_the_worker_was_killed(moment: str) -> None:
     """Until the leader missed the worker, both versions were deleted."""

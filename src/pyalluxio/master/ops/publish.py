@@ -103,6 +103,7 @@ def grant(
         is_final=is_bucket and not is_temporary and (is_conditional or bool(entry.replaced_hash)),
         acl=acls.to_entry(inode.acl),
         xattr=intents.visible(inode.xattr),
+        keeps_acl=(old := inode_at(context.tx, entry.path)) is not None and old.acl == inode.acl,
     )
     if is_bucket or not is_temporary:  # in a folder no request is late, and a temporary object goes with its file
         save(context, entry)
@@ -156,5 +157,6 @@ def adopt(
     new = load_metadata.load_path(context, path, {path: found}, options)
     if old is not None:
         sync_metadata.inherit_permissions(context, new, old, found, options)
-    strategy = XAttrStrategy.UNION_REPLACE
-    context.emit(UpdateInodeEntry(id=new.id, acl=entry.acl, xattr=entry.xattr, xattr_update_strategy=strategy))
+    is_inherited = entry.keeps_acl and old is not None and old.id in (entry.file_id, entry.replaced_id)
+    acl, strategy = None if is_inherited else entry.acl, XAttrStrategy.UNION_REPLACE
+    context.emit(UpdateInodeEntry(id=new.id, acl=acl, xattr=entry.xattr, xattr_update_strategy=strategy))

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PublicationEntry(_message.Message):
-    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr")
+    __slots__ = ("file_id", "number", "kind", "mount_id", "path", "length", "content_hash", "digest", "replaced_hash", "replaced_id", "may_overwrite", "is_final", "is_stored", "acl", "xattr", "keeps_acl")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class PublicationEntry(_message.Message):
     IS_STORED_FIELD_NUMBER: _ClassVar[int]
     ACL_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_ACL_FIELD_NUMBER: _ClassVar[int]
     file_id: int
     number: int
     kind: str
@@ -46,7 +47,8 @@ class PublicationEntry(_message.Message):
     is_stored: bool
     acl: _acl_pb2.AccessControlList
     xattr: _containers.ScalarMap[str, bytes]
-    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    keeps_acl: bool
+    def __init__(self, file_id: _Optional[int] = ..., number: _Optional[int] = ..., kind: _Optional[str] = ..., mount_id: _Optional[int] = ..., path: _Optional[str] = ..., length: _Optional[int] = ..., content_hash: _Optional[str] = ..., digest: _Optional[str] = ..., replaced_hash: _Optional[str] = ..., replaced_id: _Optional[int] = ..., may_overwrite: _Optional[bool] = ..., is_final: _Optional[bool] = ..., is_stored: _Optional[bool] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., keeps_acl: _Optional[bool] = ...) -> None: ...
 
 class PublicationClosedEntry(_message.Message):
     __slots__ = ("file_id", "number")
