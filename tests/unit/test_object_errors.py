@@ -9,7 +9,7 @@ import botocore.session
 import pytest
 import urllib3
 from botocore.config import Config
-from botocore.exceptions import ClientError, EndpointConnectionError, NoCredentialsError
+from botocore.exceptions import ClientError, CredentialRetrievalError, EndpointConnectionError, NoCredentialsError
 from msgspec.structs import replace
 from obstore.exceptions import GenericError, PermissionDeniedError
 from obstore.store import S3Store
@@ -189,6 +189,8 @@ def test_broken_replies_may_pass(odd: OddService, libraries: list[Callable[[], o
     [
         (EndpointConnectionError(endpoint_url="http://login"), UfsError),
         (by_botocore("Throttling"), UfsError),
+        (CredentialRetrievalError(provider="container-role", error_msg="429"), UfsError),
+        (CredentialRetrievalError(provider="custom-process", error_msg="no such profile"), StorageMisconfigured),
         (FileNotFoundError("token"), StorageMisconfigured),
         (UfsError("No token."), UfsError),
     ],

@@ -55,6 +55,8 @@ _BY_TEXT = {
     re.compile(r"HTTP error: |error sending request"): Cause.UNREACHABLE,
     re.compile(r"source: (Header|Metadata|NotPartial|\w*Range\w*|Invalid\w*Response|Missing[A-Z]\w+)\b"): Cause.GARBLED,
 }
+# The agent of ECS and EKS may restart. botocore raises the same class then as for a failed `credential_process`.
+_OF_CONTAINER_AGENT = "credentials from container-role"
 _BY_CLASS = {
     "AlreadyExistsError": Cause.CONDITION,
     "PreconditionError": Cause.CONDITION,
@@ -261,6 +263,8 @@ def _taken_apart(error: BaseException) -> _Failure:
         return _of_reply(code, about.get("HTTPStatusCode", 0), message, region or _first(_REGION, message))
     text = str(error)
     summary = text.partition("\n\nDebug source:")[0]
+    if (at := summary.find(_OF_CONTAINER_AGENT)) >= 0:
+        return _Failure(message=f"it gets no {summary[at:]}", cause=Cause.PASSING)
     if provider := _OF_PROVIDER.search(summary):
         return _of_provider(provider[1], provider[2])
     if reply := _REPLY.match(summary):
