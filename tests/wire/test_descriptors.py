@@ -178,6 +178,7 @@ ADDITIONS = {
     "alluxio.grpc.file.ListStatusPOptions": {"messageLength": 10001},
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001},
     "alluxio.grpc.file.UnmountPResponse": {"dropped": 10001},
+    "alluxio.grpc.file.CreateDirectoryPOptions": {"hasDefaultMode": 10020, "unmaskedMode": 10021},
     "alluxio.grpc.file.CreateFilePOptions": {
         "replaceWhenComplete": 10001,
         "renewsWhileOpen": 10002,
@@ -186,6 +187,8 @@ ADDITIONS = {
         "withAllBlocks": 10005,
         "mayBeDeferred": 10006,
         "ifFileId": 10007,
+        "hasDefaultMode": 10020,
+        "unmaskedMode": 10021,
     },
     "alluxio.grpc.file.CreateFilePResponse": {
         "knowsFileIds": 10001,
@@ -200,7 +203,7 @@ ADDITIONS = {
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},
     "alluxio.grpc.file.ListStatusPartialPResponse": {"keys": 10001},
     "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002, "isKey": 10003},
-    "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002},
+    "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002, "sticky": 10020},
     "alluxio.grpc.file.CheckConsistencyPOptions": {"descendants": 10001},
     "alluxio.grpc.file.CheckConsistencyPResponse": {"directories": 10001},
     "alluxio.grpc.file.RenamePOptions": {"replaceFile": 10001, "completeFile": 10002, "ifFileId": 10003},
