@@ -225,17 +225,17 @@ def outage_taken_for_absence() -> list[Change]:
     """An object counts as missing while the bucket does not answer."""
     real = ObjectUfs._file
 
-    async def file(self: ObjectUfs, key: str, **options: Any) -> Any:
+    async def file(self: ObjectUfs, *arguments: Any, **options: Any) -> Any:
         try:
-            return await real(self, key, **options)
+            return await real(self, *arguments, **options)
         except AlluxioError:
             return None
 
     real_below = ObjectUfs._has_below
 
-    async def has_below(self: ObjectUfs, key: str) -> bool:
+    async def has_below(self: ObjectUfs, *arguments: Any) -> bool:
         try:
-            return await real_below(self, key)
+            return await real_below(self, *arguments)
         except AlluxioError:
             return False
 

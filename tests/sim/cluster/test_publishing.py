@@ -16,7 +16,7 @@ from unittest.mock import Mock
 import pytest
 
 from pyalluxio.errors import AlluxioError, UfsAccessDenied, UfsError
-from pyalluxio.journal.entries import PublicationClosedEntry, PublicationEntry
+from pyalluxio.journal.entries import FeatureLevelEntry, PublicationClosedEntry, PublicationEntry
 from pyalluxio.master.cluster.level_rise import LevelRise
 from pyalluxio.master.ops import publish
 from pyalluxio.master.persist import reconciler
@@ -182,6 +182,33 @@ def test_below_feature_level_4_the_inodes_are_enough(monkeypatch: pytest.MonkeyP
         await until(lambda: KEY not in cluster.bucket.objects)
         await overflow(cluster, admin)
         await admin.fs.delete("/b/large")
+
+    Scripted(script).run()
+
+
+@pytest.mark.parametrize(
+    ("write_type", "replaces"), [("CACHE_THROUGH", False), ("CACHE_THROUGH", True), ("ASYNC_THROUGH", True)]
+)
+def test_the_level_rises_during_a_write(write_type: str, replaces: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It was granted without a journal entry, and ends under the rules of level 4."""
+    monkeypatch.setattr(features, "HIGHEST", 3)
+    monkeypatch.setattr("tests.sim.cluster.servers.LevelRise", partial(LevelRise, supported=3))
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        async def rise_first(effect: Callable[[], object]) -> object:
+            del cluster.bucket.upload
+            monkeypatch.setattr(features, "HIGHEST", 4)
+            leader = cluster.serving_master()
+            assert leader is not None
+            await cluster.leader().process.spawn(leader.pipeline.submit(lambda batch: batch.emit(FeatureLevelEntry(4))))
+            return await cluster.bucket.upload(effect)
+
+        if replaces:
+            await cluster.write(admin, "CACHE_THROUGH")
+        cluster.bucket.upload = rise_first  # type: ignore[method-assign,assignment]
+        data = await cluster.write(admin, write_type, overwrite=replaces)
+        await admin.fs.persist(PATH, wait_s=60)
+        assert await admin.read_whole(PATH) == cluster.bucket.content(KEY) == data
 
     Scripted(script).run()
 
