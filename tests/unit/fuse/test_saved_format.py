@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 
 import pytest
 
@@ -26,13 +27,23 @@ FIELDS_OF_FORMAT_1 = {
 
 def test_fields_are_only_added_at_the_end() -> None:
     """They are saved by position, so after an upgrade a size could be read as a file id."""
-    assert shared_memory.FORMAT == 1
+    shared_memory.require_format(1)
     for kind, names in FIELDS_OF_FORMAT_1.items():
         assert list(kind.__struct_fields__[: len(names.split())]) == names.split()
 
 
+def test_release_0_3_cannot_continue_a_new_mount() -> None:
+    """It reads only format 1, and would create files with mode 0666, since the kernel no longer applies the umask."""
+    descriptors = shared_memory.create()
+    try:
+        assert int.from_bytes(os.pread(descriptors[0], 8, 0), sys.byteorder) > 1
+    finally:
+        for descriptor in descriptors:
+            os.close(descriptor)
+
+
 def test_another_format_is_refused_before_the_old_process_ends() -> None:
     with os.fdopen(system_calls.memfd_create("launch"), "wb", buffering=0) as launch:
-        launch.write(json.dumps({"format": 2}).encode())
-        with pytest.raises(FailedPrecondition, match="has format 2, .* reads format 1"):
+        launch.write(json.dumps({"format": 3}).encode())
+        with pytest.raises(FailedPrecondition, match="has format 3, .* reads formats 1 to 2"):
             mount_launch.read_launch(launch.fileno())

@@ -24,7 +24,8 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, TRANSFER_BYTES_MAX, Request
 
 # Of this layout, of the records in `continuation`, and of the launch in `processes/mount_launch.py`.
-FORMAT = 1
+# Format 2 has the same layout. But its kernel leaves the umask to the mount, which a process of format 1 would ignore.
+FORMAT = 2
 REQUESTS_MAX = 32_768
 # The log is replaced by a snapshot when it has grown by its first record's size, and by this much.
 LOG_SLACK_BYTES = 4 << 20
@@ -56,9 +57,9 @@ def create() -> list[int]:
 
 def require_format(found: int) -> None:
     """Raise FailedPrecondition if this version cannot continue a mount."""
-    if found != FORMAT:
+    if not 1 <= found <= FORMAT:
         raise FailedPrecondition(
-            f"The mount's state has format {found}, and this version of pyalluxio reads format {FORMAT}. "
+            f"The mount's state has format {found}, and this version of pyalluxio reads formats 1 to {FORMAT}. "
             "Unmount the folder, and mount it again."
         )
 
