@@ -209,6 +209,8 @@ def create_file(
         commonOptions=common(defaults, ttl_ms=ttl_ms, ttl_action=ttl_action, with_id=defaults.with_operation_ids),
     )
     _set_mode(options, mode, umask, _or(default_mode, defaults.file_mode))
+    if mode is None and default_mode is not None:  # a default ACL must not widen it if the old file is gone
+        options.unmaskedMode.CopyFrom(options.mode)
     if if_file_id is not None:
         options.ifFileId = if_file_id
     elif overwrite:

@@ -419,6 +419,10 @@ def test_an_overwrite_keeps_permissions_at_every_interface(doors: Doors) -> None
     s3.put_object(**key, Body=b"own")
     status = doors.root.get_status(path)
     assert (status.owner, status.mode) == ("bob", 0o600)
+    doors.root.write_bytes("/all/unloaded", b"stored", write_type="THROUGH", mode=0o644)
+    doors.root.delete("/all/unloaded", alluxio_only=True)
+    s3.put_object(Bucket="all", Key="unloaded", Body=b"own")
+    assert doors.root.read_bytes("/all/unloaded") == b"own"
 
 
 def test_one_user_cannot_take_all_streams(doors: Doors) -> None:

@@ -113,7 +113,7 @@ class Copier:
             source = ClusterFile(reader, self.buffer_bytes, advance)
             xattr = of_copy(reader.version.xattr)
             # With `preserve` it is never more open than its source, and takes nothing from a file that it replaces.
-            mode = 0o600 | item.status.mode if self.preserve and item.status is not None else None
+            mode = 0o600 | item.status.masked_mode if self.preserve and item.status is not None else None
             await copy_to_cluster(self.fs, source, item.target, overwrite=self.overwrite, xattr=xattr, mode=mode)
         if self.preserve and item.status is not None:
             await copy_permissions(self.fs, item.target, item.status)

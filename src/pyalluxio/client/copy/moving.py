@@ -71,7 +71,7 @@ async def file_options(fs: PathCalls, source: FileInfo, target: str) -> dict[str
         xattr = dict(described.xattr) if described.file_id == source.file_id else xattr
     return {
         "write_type": _write_type(fs, target),
-        "mode": 0o600 | source.mode,  # official masters let only a user who may write a file complete it
+        "mode": 0o600 | source.masked_mode,  # official masters let only a user who may write a file complete it
         "xattr": xattr,
         "ttl_ms": source.ttl_ms,
         "ttl_action": source.ttl_action,

@@ -44,6 +44,11 @@ def has_all_rights(context: ReadContext) -> bool:
     return not context.settings.permission_enabled or is_superuser(context)
 
 
+def is_strict(context: ReadContext) -> bool:
+    """Return whether the further rules of secure mode bind the caller."""
+    return context.settings.is_secure and not has_all_rights(context)
+
+
 def is_administrator(context: ReadContext) -> bool:
     """Return whether the caller may do and see everything: a superuser whose credential is not limited."""
     return not context.settings.permission_enabled or (is_superuser(context) and not context.terms.is_limited)
@@ -300,6 +305,16 @@ def check_owner(context: ReadContext, found: Lookup) -> None:
     check_writer(context, found, is_own=True)
     if found.deepest.acl.owner != context.user and not is_superuser(context):
         raise AccessDenied(f"user={context.user} is not the owner of path={found.path}, nor a superuser.")
+
+
+def check_unmounting(context: ReadContext, found: Lookup) -> None:
+    """Check that the caller owns a mount point, where only superusers may mount: the permissions in it would be lost.
+
+    Raises:  AccessDenied.
+    """
+    settings = context.settings
+    if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser is not False:
+        check_owner(context, found)
 
 
 def check_superuser(context: ReadContext, path: str | None = None) -> None:

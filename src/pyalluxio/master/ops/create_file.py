@@ -20,6 +20,7 @@ from pyalluxio.master.ops import (
     older_version,
     pin_quotas,
     storable_paths,
+    ttl_rights,
 )
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.create_path import CreateRequest
@@ -102,7 +103,8 @@ def beside(
         return request
     new_permissions.check_overwrite(context, found, keeps_permissions=bool(request.permissions_of))
     # With its mode, the file also stays private if the old one is deleted before this request is carried out.
-    return replace(temporary, mode=existing.mode, unmasked_mode=None) if request.permissions_of else temporary
+    private = replace(temporary, mode=existing.acl.masked_mode, unmasked_mode=None)
+    return private if request.permissions_of else temporary
 
 
 def already_exists(path: str) -> FileAlreadyExists:
@@ -266,7 +268,7 @@ def _add_file(
             replication_min=request.replication_min,
             persist_job_id=NO_PERSIST_JOB,
             temp_ufs_path="",
-            ttl_action=request.ttl_action,
+            ttl_action=ttl_rights.action_for(context, acl.owner, request.ttl_ms, request.ttl_action),
             last_access_time_ms=now,
             acl=acls.to_entry(acl),
             medium_type=parent.medium_types if parent.pinned else (),

@@ -277,7 +277,7 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
 
 def may_skip_listing(context: ReadContext) -> bool:
     """Return whether `unchecked` may delete what was never loaded, and so has passed no permission check."""
-    return not context.settings.is_secure or checks.has_all_rights(context)
+    return not checks.is_strict(context)
 
 
 def _refusal(context: ReadContext, request: DeleteRequest, path: str, inode: Inode) -> AccessDenied | None:
@@ -510,6 +510,8 @@ def _check_mounts(context: ReadContext, request: DeleteRequest) -> None:
             f"{request.path} is or contains a mount point ({inside[0].path}). Unmount it first, or delete with "
             "--deleteMountPoint/-m."
         )
+    for mount in inside:
+        checks.check_unmounting(context, lookup(context.tx, mount.path))
     read_only = [mount.path for mount in inside if mount.read_only]
     if read_only:
         raise ReadOnly(f"{request.path} contains read-only mount points: {', '.join(read_only)}.")

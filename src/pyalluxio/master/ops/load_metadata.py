@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Generator, Mapping
+from urllib.parse import unquote
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -246,7 +247,7 @@ def _add_directory(
 ) -> int:
     acl, default_acl = _acl_of(context, parent, status, mount, is_directory=True)
     if parent.name == CONFLICTS_FOLDER:  # it is named after its owner, and private; see `conflicts`
-        acl, default_acl = acls.plain(paths.name(path), status.group, 0o700), None
+        acl, default_acl = acls.plain(unquote(paths.name(path), "latin-1"), status.group, 0o700), None
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
     inode_id = context.ids.directory(context.tx, context.emit)
     context.emit(

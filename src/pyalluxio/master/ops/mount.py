@@ -54,6 +54,7 @@ from pyalluxio.master.state.mount_table import (
     split_uri,
     uri_is_below,
 )
+from pyalluxio.ufs.reserved_paths import is_reserved
 from pyalluxio.wire.auth.users import limited
 
 SUPERUSER_REQUIRED = "alluxio.master.mount.superuser.required"
@@ -209,6 +210,8 @@ def _check_address(request: MountRequest, mounts: MountTable) -> None:
     if not split_uri(request.ufs_uri)[1].startswith("/") or leads_above_root(request.ufs_uri):
         raise InvalidArgument(f'Invalid under storage URI: "{request.ufs_uri}". Give a URI or an absolute path.')
     new = normalise_uri(request.ufs_uri)
+    if is_reserved(new):
+        raise InvalidArgument(f'"{new}" is reserved for the data of a cluster. Mount another folder.')
     for mount in mounts.mounts.values():
         if _overlap(new, mount.ufs_uri):
             raise InvalidArgument(

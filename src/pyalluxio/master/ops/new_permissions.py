@@ -40,10 +40,12 @@ def check_overwrite(context: ReadContext, found: Lookup, *, keeps_permissions: b
         checks.check_writer(context, found, is_own=old.owner == context.user)
 
 
-def check_target(context: ReadContext, path: str, target: str) -> None:
+def check_target(context: ReadContext, path: str, target: str, *, is_superusers: bool = False) -> None:
     """Check that the object of the hidden file at `path` may be stored at `target`, before the rename is checked.
 
     A worker asks for that, so the file's owner stands for its writer.
+
+    is_superusers  that owner is a superuser
 
     Raises:  AccessDenied.
     """
@@ -53,9 +55,8 @@ def check_target(context: ReadContext, path: str, target: str) -> None:
         raise AccessDenied(f'"{path}" was not created to become "{target}".')
     if found.inode is None or not context.settings.permission_enabled:
         return
-    root, *_ = found.inodes
     folder, old = found.inodes[-2:]
-    if folder.is_sticky and new.owner not in (old.owner, folder.owner, root.owner):
+    if folder.is_sticky and new.owner not in (old.owner, folder.owner) and not is_superusers:
         raise checks.denied_by_sticky_bit(new.owner, target, old)
 
 

@@ -18,7 +18,7 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, create_path, delete, hidden_files, lost_files, older_version
+from pyalluxio.master.ops import checks, create_path, delete, hidden_files, lost_files, older_version, ttl_rights
 from pyalluxio.master.ops.complete_file import schedule_persist
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
 from pyalluxio.master.ops.tree_walk import TreeWalk, for_each_below
@@ -33,7 +33,7 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsStep,
 )
 from pyalluxio.master.state import features
-from pyalluxio.master.state.acl import WRITE
+from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, children_first, inode_at, lookup
@@ -209,6 +209,9 @@ def _kept_version(context: ReadContext, checked: _Checked, request: RenameReques
         return ""
     if not features.is_on(context.tx, Feature.OLDER_VERSIONS):
         return ""
+    is_closed = checked.replaced.owner != context.user and not checks.may(context, checked.replaced, READ)
+    if is_closed and context.settings.is_secure and checked.inode.acl != checked.replaced.acl:
+        return ""  # if the new file were dropped or lost, that content would come back without its permissions
     return older_version.kept_for(checked.replaced, checked.inode)
 
 
@@ -287,7 +290,10 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         )
     )
     if request.replaces_file or request.completes_file:
-        entry = UpdateInodeEntry(id=inode.id, ttl=request.ttl_ms, ttl_action=request.ttl_action)
+        entry = UpdateInodeEntry(id=inode.id, ttl=inode.ttl_ms, ttl_action=inode.ttl_action)
+        if not inode.is_directory and (request.ttl_ms, request.ttl_action) != (inode.ttl_ms, inode.ttl_action):
+            entry.ttl = request.ttl_ms
+            entry.ttl_action = ttl_rights.action_for(context, inode.owner, request.ttl_ms, request.ttl_action)
         if kept := _kept_version(context, checked, request):
             older_version.record(entry, kept)
         context.emit(entry)
@@ -375,14 +381,14 @@ def _check(context: ReadContext, request: RenameRequest) -> _Checked | None:
         raise FileAlreadyExists(f'"{path}" cannot be renamed to "{new_path}", which already exists.')
     if replaced is not None and paths.is_below(path, new_path):
         raise InvalidPath(f'"{path}" cannot replace "{new_path}", which contains it.')
-    _check_permissions(context, source, target)
+    _check_permissions(context, request, source, target)
     if older_version.is_stored(inode):
         checks.check_ufs_mode(context, path, "Renaming")
         checks.check_ufs_mode(context, new_path, "Renaming")
     return _Checked(source, target, inode, replaced)
 
 
-def _check_permissions(context: ReadContext, source: Lookup, target: Lookup) -> None:
+def _check_permissions(context: ReadContext, request: RenameRequest, source: Lookup, target: Lookup) -> None:
     """Check what a rename needs beyond write permission on both folders."""
     if checks.has_all_rights(context):
         return
@@ -392,11 +398,17 @@ def _check_permissions(context: ReadContext, source: Lookup, target: Lookup) -> 
         checks.check_owner(context, source)  # it would pass for a version that its owner is writing
     replaced = target.inode
     if replaced is not None:
+        is_replaced_there = older_version.is_stored(source.deepest) and not replaced.is_directory
+        is_left_there = older_version.is_stored(replaced) and not (request.persist or request.replaces_file)
+        if is_left_there and not is_replaced_there and context.settings.is_secure:
+            checks.check_deletion(context, target.path, replaced, is_top=True, alluxio_only=True)
         is_next_version = paths.is_temporary(source.path) and source.deepest.acl == replaced.acl
         if is_next_version and not replaced.is_directory and checks.may(context, replaced, WRITE):
             return  # see `new_permissions.check_overwrite`
         checks.check_removal(context, target)
-        if replaced.child_count and context.settings.is_secure:
+        # The content of a closed folder may not be loaded yet.
+        may_have_content = replaced.child_count or (replaced.is_directory and not checks.may_empty(context, replaced))
+        if may_have_content and context.settings.is_secure:
             raise AccessDenied(f'Only a superuser may replace the folder "{target.path}" with its content: delete it.')
         checks.check_deletion(context, target.path, replaced, is_top=True)
 

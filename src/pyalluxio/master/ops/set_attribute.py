@@ -254,6 +254,17 @@ def _is_checked_below(context: ReadContext, request: SetAttributeRequest, top: I
     return request.pinned is not None or request.replicates or _new_ttl_action(request, top) is not None
 
 
+def needs_whole_tree(context: ReadContext, request: SetAttributeRequest) -> bool:
+    """Return whether a tree must be loaded for its checks: the new TTL also deletes what is loaded later.
+
+    Raises:  like `run`.
+    """
+    if not checks.is_strict(context):
+        return False
+    _, top = _check_target(context, request)
+    return top.is_directory and _new_ttl_action(request, top) is TtlAction.DELETE
+
+
 def _check_pushed(
     context: ReadContext, request: SetAttributeRequest, path: str, inode: Inode, results: UfsResults
 ) -> None:

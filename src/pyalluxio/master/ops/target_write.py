@@ -42,6 +42,7 @@ class TargetWrite(Struct, frozen=True):
     target: str
     only_new: bool = False
     if_file_id: int | None = None
+    is_superusers: bool = False  # its owner is a superuser
 
 
 def begin(context: OpContext, write: TargetWrite, entry: PublicationEntry) -> PublicationEntry:
@@ -52,7 +53,7 @@ def begin(context: OpContext, write: TargetWrite, entry: PublicationEntry) -> Pu
     is_beside = paths.parent(write.path) == paths.parent(write.target) and paths.is_temporary(write.path)
     if not (is_beside and write.target.startswith(paths.without_mark(write.path))):
         raise InvalidArgument(f'"{write.path}" was not created to become "{write.target}".')
-    new_permissions.check_target(context, write.path, write.target)
+    new_permissions.check_target(context, write.path, write.target, is_superusers=write.is_superusers)
     checks.check_writable_mount(context, write.target)
     checks.check_ufs_mode(context, write.target, "Writing")
     replaced = lookup(context.tx, write.target).inode

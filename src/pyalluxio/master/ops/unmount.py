@@ -59,9 +59,7 @@ def check(context: ReadContext, path: str) -> MountInfo:
     if found.inode is None:
         raise FileDoesNotExist.at(path)
     mount = existing(context, path)
-    settings = context.settings
-    if settings.is_secure and not settings.users_mount_buckets and settings.mounts_need_superuser is not False:
-        checks.check_owner(context, found)  # a superuser has mounted it, and the permissions in it would be lost
+    checks.check_unmounting(context, found)
     below = context.mounts.below(path)
     if below:
         raise InvalidPath(f'"{path}" cannot be unmounted: {below[0].path} is mounted below it. Unmount that first.')

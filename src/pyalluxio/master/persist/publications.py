@@ -29,7 +29,7 @@ from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import complete_file, publish, target_write, write_through
+from pyalluxio.master.ops import checks, complete_file, publish, target_write, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext
@@ -41,6 +41,7 @@ from pyalluxio.master.ops.target_write import TargetWrite
 from pyalluxio.master.ops.ufs_steps import NO_RESULTS, StepResult, UfsResults
 from pyalluxio.master.persist.reconciler import PAUSES_S, Reconciler, WaitingFiles, content_of
 from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
 from pyalluxio.ufs.reserved_paths import overflowed_block_of
@@ -133,6 +134,8 @@ class Publications:
         with self._master.view() as context:
             path = write_through.path_at(context, mount_id, step.overflowedUfsPath or step.ufsPath)
             target = write_through.path_at(context, mount_id, step.targetUfsPath) if step.targetUfsPath else path
+            file = context.tx.get(INODES, step.fileId) if step.targetUfsPath else None
+            is_superusers = file is not None and checks.is_superuser(self._master.read_context(context.tx, file.owner))
         kind = Kind.PERSISTED if step.isPersisted else Kind.HIDDEN if step.targetUfsPath else Kind.IN_PLACE
         length = step.length if step.HasField("length") else -1
         entry = PublicationEntry(
@@ -142,7 +145,7 @@ class Publications:
             raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
         entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
-        return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id)
+        return entry, TargetWrite(step.fileId, path, target, step.onlyNew, if_file_id, is_superusers)
 
     def _is_bucket(self, entry: PublicationEntry) -> bool:
         return self._master.under_storages.of_mount(entry.mount_id).is_object_store

@@ -88,6 +88,14 @@ async def fill_with(writer: AsyncFileWriter, source: Source, xattr: Mapping[str,
     return etag
 
 
+async def _known_mode(request: Request, path: str) -> int | None:
+    """Return the mode that a loaded file would have without its ACL; None if there is no such file."""
+    with suppress(NotFound, NotDirectory):
+        old = await request.fs.get_status(path, load_metadata_type="NEVER")
+        return None if old.is_directory else old.masked_mode
+    return None
+
+
 async def write_object(
     request: Request,
     fill: Fill,
@@ -108,9 +116,7 @@ async def write_object(
     options = {"write_type": request.settings.write_type, "hidden": only_new, **options}
     options |= {"overwrite": not only_new, "length_bytes": length, "xattr": of_object(xattr)}
     if not only_new and if_match is None:
-        with suppress(NotFound, NotDirectory):
-            old = await request.fs.get_status(path, load_metadata_type="NEVER")
-            options["default_mode"] = None if old.is_directory else old.mode
+        options["default_mode"] = await _known_mode(request, path)
     was_filled = False
 
     async def fill_once(writer: AsyncFileWriter) -> None:
@@ -122,16 +128,17 @@ async def write_object(
         for _ in range(ATTEMPTS_MAX):
             if if_match is not None:
                 old = await matching_object(request, if_match)
-                options |= {"if_file_id": old.file_id, "default_mode": old.mode}
+                options |= {"if_file_id": old.file_id, "default_mode": old.masked_mode}
             try:
                 writer = await folders.with_parents(request, path, partial(request.fs.create_file, path, **options))
                 await complete_file(request.fs, writer, fill_once, options, is_repeatable=is_repeatable)
                 return
             except PermissionDenied:
-                if was_filled or options.get("default_mode") is None or "mode" in options:
+                # The refused call may have been the first to load the old file.
+                if was_filled or only_new or "mode" in options or (mode := await _known_mode(request, path)) is None:
                     raise
                 # In S3 the right to write a folder covers all its keys. With a mode, the file is the caller's own.
-                options["mode"] = options["default_mode"]
+                options["mode"] = mode
             except DirectoryExists:
                 if not await _removed_empty_folder(request, path):
                     raise _is_folder(request) from None

@@ -86,7 +86,10 @@ def marks(inode: Inode) -> tuple[str, ...]:
 def mode_text(inode: Inode) -> str:
     """Return `drwxr-xr-x`, with a `+` when there are more entries, as `ls` does."""
     is_extended = inode.acl.is_extended or inode.default_acl is not None
-    return f"{'d' if inode.is_directory else '-'}{format_mode(inode.mode)}{'+' if is_extended else ''}"
+    mode = format_mode(inode.mode)
+    if inode.is_sticky:
+        mode = mode[:-1] + ("t" if inode.mode & 1 else "T")
+    return f"{'d' if inode.is_directory else '-'}{mode}{'+' if is_extended else ''}"
 
 
 def crumbs(path: str) -> tuple[tuple[str, str], ...]:

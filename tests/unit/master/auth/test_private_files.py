@@ -9,13 +9,15 @@ from typing import NamedTuple
 import pytest
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AccessDenied, FailedPrecondition, NotFound
+from pyalluxio.client.options import pmode
+from pyalluxio.errors import AccessDenied, FailedPrecondition, NotFound, Unknown
 from pyalluxio.journal.entries import RenameEntry
 from pyalluxio.master.ops import intents, new_permissions
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.state.acl import READ
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, overflow_folder
 from pyalluxio.wire.auth.tls import SECURE
+from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.client.users import UserFiles
 from tests.support.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness
@@ -89,6 +91,17 @@ async def test_no_call_reaches_or_creates_a_reserved_path(site: Site, folder: st
             await call()
     assert await cluster.names("/b", recursive=True, interval_ms=0) == ["/b/own", SECRET]
     assert f"{folder}/7" in site.bucket.objects
+
+
+async def test_a_reserved_folder_cannot_be_mounted(site: Site, tmp_path: Path) -> None:
+    (tmp_path / BLOCKS).mkdir()
+    with pytest.raises(Unknown, match="reserved"):
+        await site.cluster.mount("/again", str(tmp_path / BLOCKS))
+
+
+async def test_stored_conflicts_return_to_an_owner_whose_name_is_escaped(site: Site) -> None:
+    site.bucket.store(".alluxio_conflicts/ann%2Elee/1-f.conflict")
+    assert len(await site.cluster.names("/b/.alluxio_conflicts/ann%2Elee", user="ann.lee", interval_ms=0)) == 1
 
 
 async def test_a_temporary_object_is_not_loaded(site: Site) -> None:
@@ -217,6 +230,89 @@ async def test_neither_a_ttl_nor_an_unmount_drops_it(site: Site) -> None:
     assert await site.permissions("/b/trap/f") == before
 
 
+@only_secure
+async def test_a_deletion_is_no_way_to_unmount(site: Site, folder: Path) -> None:
+    await site.root.set_attribute("/", mode=0o777)
+    with pytest.raises(AccessDenied, match="not the owner"):
+        await site.eve.delete("/local", recursive=True, delete_mount_point=True)
+
+
+@only_secure
+@pytest.mark.parametrize("how", ["overwrite", "replace"])
+async def test_a_private_file_does_not_stay_behind_that_of_another_user(site: Site, how: str) -> None:
+    """Eve may drop her own file, which would bring its older version back with the mode of the mount."""
+    if how == "overwrite":
+        await site.eve.write_empty(SECRET, "ASYNC_THROUGH", overwrite=True, mode=0o644)
+    else:
+        await site.eve.write_empty("/b/own", "ASYNC_THROUGH")
+        await site.eve.replace("/b/own", SECRET)
+    await site.eve.delete(SECRET, alluxio_only=True)
+    with pytest.raises(NotFound):
+        await site.cluster.status(SECRET, user="eve", interval_ms=0)
+
+
+@only_secure
+async def test_the_older_version_stays_while_its_permissions_do(site: Site) -> None:
+    await site.ann.set_attribute(SECRET, mode=0o602)
+    await site.eve.write_empty(SECRET, "ASYNC_THROUGH", overwrite=True)
+    with pytest.raises(AccessDenied):
+        await site.eve.delete(SECRET, alluxio_only=True)
+    assert "secret" in site.bucket.objects
+
+
+@only_secure
+@pytest.mark.parametrize(("target", "persist"), [(SECRET, False), ("/b/anns", False), ("/b/anns", True)])
+async def test_a_rename_with_s3_options_neither_drops_nor_names_it(site: Site, target: str, persist: bool) -> None:
+    """Without `persist`, the replaced path stays in the storage."""
+    site.bucket.store("anns/plan")
+    await site.root.get_status("/b/anns")
+    await site.cluster.call(
+        "set_attribute",
+        messages.SetAttributePRequest(
+            path="/b/anns", options={"owner": "ann", "mode": pmode(0o700), "commonOptions": {"syncIntervalMs": -1}}
+        ),
+        OWNER,
+    )
+    await site.eve.create_directory("/b/own")
+    with pytest.raises(AccessDenied) as refusal:
+        await site.cluster.rename("/b/own", target, user="eve", persist=persist, s3SyntaxOptions={"overwrite": True})
+    assert "plan" not in str(refusal.value)
+
+
+@only_secure
+@pytest.mark.parametrize("how", ["overwrite", "overwrite in place", "rename"])
+async def test_a_writer_cannot_give_it_a_ttl_that_drops_it(site: Site, how: str) -> None:
+    await site.ann.set_attribute(SECRET, mode=0o602)
+    path, ttl = SECRET, {"ttl": 1000, "ttlAction": common_pb2.DELETE_ALLUXIO}
+    if how == "overwrite":
+        await site.eve.write_empty(path, "ASYNC_THROUGH", overwrite=True, ttl_ms=1000, ttl_action="DELETE_ALLUXIO")
+    elif how == "rename":
+        path, wanted = "/b/moved", {"replaceFile": True, "commonOptions": ttl}
+        await site.cluster.call("rename", messages.RenamePRequest(path=SECRET, dstPath=path, options=wanted), "eve")
+    else:
+        wanted = {"overwrite": True, "hasDefaultMode": True, "blockSizeBytes": 1, "commonOptions": ttl}
+        await site.cluster.call("create_file", messages.CreateFilePRequest(path=path, options=wanted), "eve")
+    site.cluster.clock.ms += 2000
+    await checks(site.cluster).expire_ttl()
+    assert (await site.root.get_status(path)).mode == 0o602
+
+
+@only_secure
+@pytest.mark.parametrize("how", ["set", "move"])
+async def test_a_ttl_is_no_way_into_a_closed_folder(site: Site, folder: Path, how: str) -> None:
+    """The master deletes with its own rights, and the closed folder may be loaded only later."""
+    await site.eve.create_directory("/local/trash", ttl_ms=1000, ttl_action="DELETE")
+    await site.eve.get_status("/local/open")
+    with pytest.raises(AccessDenied) as refusal:
+        if how == "set":
+            await site.eve.set_attribute("/local/open", ttl_ms=1000, ttl_action="DELETE")
+        else:
+            await site.eve.rename("/local/open", "/local/trash/open")
+    assert "closed" not in str(refusal.value)
+    await site.eve.create_directory("/local/own/sub", recursive=True)
+    await site.eve.rename("/local/own", "/local/trash/own")
+
+
 # --- new versions --------------------------------------------------------------------------------------------------
 
 
@@ -253,6 +349,20 @@ async def test_an_overwrite_keeps_the_mode_of_a_file_that_was_never_loaded(site:
     await site.root.get_status("/local/open")
     await site.root.write_empty("/local/open/g", "ASYNC_THROUGH", overwrite=True)
     assert (await site.root.get_status("/local/open/g")).mode == 0o600
+
+
+@only_secure
+async def test_an_overwrite_in_the_cache_checks_a_file_that_was_never_loaded(site: Site, folder: Path) -> None:
+    """It would take the stored file for its older version."""
+    with pytest.raises(AccessDenied):
+        await site.eve.write_empty("/local/open/g", overwrite=True)
+
+
+async def test_the_next_version_of_a_deleted_file_stays_private_below_a_default_acl(site: Site) -> None:
+    await site.root.set_acl("/b", "MODIFY", ["default:user:eve:rwx"])
+    await site.ann.write_empty("/b/deleted", overwrite=True, default_mode=0o600)
+    with pytest.raises(AccessDenied):
+        await site.eve.check_access("/b/deleted", "r--")
 
 
 @only_secure
@@ -309,7 +419,7 @@ async def test_no_detour_passes_the_sticky_bit(site: Site) -> None:
     await site.ann.delete(SECRET)
 
 
-@pytest.mark.parametrize("how", ["replace", "overwrite"])
+@pytest.mark.parametrize("how", ["replace", "ASYNC_THROUGH", "MUST_CACHE"])
 async def test_a_stored_sticky_folder_guards_files_that_were_never_loaded(site: Site, folder: Path, how: str) -> None:
     (folder / "open").chmod(0o1777)
     await site.eve.get_status("/local/open")
@@ -318,4 +428,4 @@ async def test_a_stored_sticky_folder_guards_files_that_were_never_loaded(site: 
         if how == "replace":
             await site.eve.replace("/local/open/own", "/local/open/g")
         else:
-            await site.eve.write_empty("/local/open/g", "ASYNC_THROUGH", overwrite=True, mode=0o644)
+            await site.eve.write_empty("/local/open/g", how, overwrite=True, mode=0o644)

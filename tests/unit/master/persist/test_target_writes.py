@@ -56,6 +56,17 @@ async def length_here(cluster: Harness) -> int:
     return int((await cluster.status(PATH, interval_ms=-1)).length)
 
 
+async def test_the_supergroup_replaces_a_file_in_a_sticky_folder() -> None:
+    """The worker asks for it, and not as the writer."""
+    disk = Disk(**{"alluxio.security.authorization.permission.supergroup": "guests"})
+    disk.ufs.is_object_store = True
+    async with disk.master() as cluster:
+        await cluster.through_file(PATH)
+        await cluster.set("/d", mode=0o777, sticky=True)
+        wanted: dict[str, Any] = {"write_type": CACHE_THROUGH, "overwrite": True, "hiddenUntilComplete": True}
+        assert (await send(cluster, BEGIN, await cluster.create(PATH, user="eve", **wanted))).isFence
+
+
 async def test_the_path_is_locked_until_it_has_the_new_file() -> None:
     """A rename in between would move the new object with the old file's blocks."""
     async with bucket().master() as cluster:

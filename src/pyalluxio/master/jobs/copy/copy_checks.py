@@ -36,7 +36,7 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
     source, target = request.path, request.destination
     found, inode = checks.existing(context, source, bits=READ)
     if request.kind is JobKind.MOVE:
-        checks.check_parent_permission(context, found, WRITE)
+        checks.check_removal(context, found)
         checks.check_writable_mount(context, source)
         inside = [mount.path for mount in (context.mounts.mount_of(source), *context.mounts.below(source))]
         if mount := next((path for path in inside if paths.has_prefix(path, source)), None):
@@ -45,6 +45,7 @@ def check_paths(context: ReadContext, request: JobRequest) -> None:
             refuse_move_to_alias(_stored(context, source), _stored(context, target))
     place = lookup(context.tx, target)
     checks.check_parent_permission(context, place, WRITE)
+    checks.check_new_name(context, place)
     checks.check_writable_mount(context, target)
     existing = place.inode
     if existing is None:

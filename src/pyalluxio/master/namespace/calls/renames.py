@@ -8,7 +8,7 @@ from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import renamed_paths
+from pyalluxio.master.ops import checks, renamed_paths, ttl_rights
 from pyalluxio.master.ops.create_file import already_exists
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
@@ -35,6 +35,8 @@ async def rename(
         await metadata.load_before_claim(request.new_path)
     if request.replaces_file or request.s3_overwrite:
         await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)
+    if master.settings.is_secure and not master.is_done(request.operation_id):
+        await _check_ttl(master, metadata, user, request)
     try:
         is_known_version = await master.change(user, request)
     except ConditionFailed as error:
@@ -47,6 +49,17 @@ async def rename(
         await metadata.resync(request.path)
         is_known_version = await master.change(user, request)
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
+
+
+async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest) -> None:
+    """Check a move into a folder whose TTL deletes, with what only the storage knows so far."""
+    with master.view(user) as context:
+        actions = ttl_rights.entered_by(context, request.path, request.new_path)
+        if not actions:
+            return
+        checks.check_removal(context, lookup(context.tx, request.path))
+    await metadata.load_children(request.path, Wanted(), recursive=True, always=True)
+    await master.read_in_parts(user, lambda context: ttl_rights.check_move(context, request.path, actions))
 
 
 def _may_be_directory(master: FileSystemMaster, path: str) -> bool:

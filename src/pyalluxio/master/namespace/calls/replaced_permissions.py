@@ -8,7 +8,7 @@ from pyalluxio import path as paths
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
-from pyalluxio.master.ops import checks
+from pyalluxio.master.ops import checks, key_folders
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.state.inode_tree import lookup
 
@@ -25,16 +25,17 @@ async def load_if_sticky(master: FileSystemMaster, metadata: Metadata, user: str
 async def load_overwritten(master: FileSystemMaster, metadata: Metadata, user: str, request: CreateFileRequest) -> None:
     """Load the file that a new one may replace in the storage, if its permissions matter. Raises StorageFailed."""
     path = paths.without_mark(request.path)
-    may_replace = request.overwrite or path != request.path
-    if not (may_replace and (request.write_type.is_async or request.write_type.is_through)):
+    if (not request.overwrite and path == request.path) or key_folders.BOOKKEEPING in paths.components(path):
         return
+    # Also for a file that is only cached: the stored one becomes its older version, which is deleted with it.
     await load_if_sticky(master, metadata, user, path)
-    if not request.permissions_of:
-        return
+    is_stored = request.write_type.is_async or request.write_type.is_through
     with master.view(user) as context:
-        is_checked = context.settings.is_secure and not checks.has_all_rights(context)
+        is_checked = checks.is_strict(context)
+        if not (is_checked or (is_stored and request.permissions_of)):
+            return
         is_bucket = master.under_storages.of_mount(context.mounts.mount_of(path).mount_id).is_object_store
     # An object has no permissions of its own to pass on, and under a maximum age the call looks for it anyway.
-    if not is_bucket or (is_checked and not metadata.revalidation.has_max_age(path)):
+    if not is_bucket or (is_checked and not (is_stored and metadata.revalidation.has_max_age(path))):
         with suppress(StorageFailed):  # asynchronous writes go on during an outage
             await metadata.load_path(path, Wanted())

@@ -10,12 +10,12 @@ from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, free, limits, live_writers, schedule_persist
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.free import FreeRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
-from pyalluxio.master.ops.set_attribute import SetAttributeRequest
+from pyalluxio.master.ops.set_attribute import SetAttributeRequest, needs_whole_tree
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.call_ids import call_id
@@ -47,6 +47,11 @@ class AttributeCalls:
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
         await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
+        if wanted.ttl_ms is not None or wanted.ttl_action is not None:
+            with self._master.view(call.user) as context:
+                loads_tree = needs_whole_tree(context, wanted)
+            if loads_tree:
+                await self._metadata.load_children(path, Wanted(), recursive=True, always=True)
         if not wanted.xattr.keys().isdisjoint(OF_OBJECT) and not wanted.recursive:
             wanted = await self._objects.before_change(call.user, wanted)
         try:
