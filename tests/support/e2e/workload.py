@@ -170,7 +170,12 @@ class Writer:
         await self._call(
             outcomes,
             lambda: self.fs.write_bytes(
-                path, content, write_type=write_type, block_size_bytes=BLOCK_SIZE, overwrite=path in self.expected
+                path,
+                content,
+                mode=done.mode,
+                write_type=write_type,
+                block_size_bytes=BLOCK_SIZE,
+                overwrite=path in self.expected,
             ),
         )
 
