@@ -28,8 +28,9 @@ async def test_a_repeated_listing_causes_no_election(tmp_path: Path, width: int,
             async with await AsyncFileSystem.connect(properties=masters.client) as fs:
                 await fs.mount("/t", str(storage))
                 roles = [master.log_text().count("This master is") for master in masters.masters]
-                for _ in range(2):
-                    assert len(await fs.list_status("/t", recursive=True)) == width * depth
+                for interval_ms in (0, -1):  # a sync loads many folders with each commit
+                    infos = await fs.list_status("/t", recursive=True, sync_interval_ms=interval_ms)
+                    assert len(infos) == width * depth
                 assert [master.log_text().count("This master is") for master in masters.masters] == roles
     finally:  # pytest's own cleaning is recursive
         await asyncio.to_thread(subprocess.run, ["rm", "-rf", storage], check=True, timeout=120)
