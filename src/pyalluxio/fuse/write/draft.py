@@ -696,9 +696,12 @@ class Draft:
         self._appended_from, self.is_sized_ahead = None, False
         status = await self._tree.status(path)
         if status is not None and status.file_id == begun.file_id:
-            stored = Attributes.of(status)
+            stored, first = Attributes.of(status), Attributes.of(begun)
             if node.attributes.group == begun.group:  # else the under storage's choice would be undone
                 node.attributes.group = stored.group
+            for name in ("mode", "owner"):  # nor a change by another client during the upload
+                if getattr(node.attributes, name) == getattr(first, name) == getattr(self._unchanged, name):
+                    setattr(node.attributes, name, getattr(stored, name))
             await changes.apply(self._tree, path, stored, node.attributes)
             node.attributes, node.known_s = stored, time.monotonic()
         else:  # another client was quick to replace or delete it

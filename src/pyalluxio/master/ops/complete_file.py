@@ -65,7 +65,8 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
         _check_published(context, inode, request.path, length)
     resolution = context.mounts.resolve(request.path)
     mount_id = resolution.mount.mount_id
-    return (ReadFingerprint(request.path, resolution.ufs_path, mount_id, request.content_hash, inode.group),)
+    mode = inode.acl.masked_mode if paths.is_temporary(request.path) else None
+    return (ReadFingerprint(request.path, resolution.ufs_path, mount_id, request.content_hash, inode.group, mode),)
 
 
 def _check_published(context: ReadContext, inode: Inode, path: str, length: int) -> None:

@@ -1,19 +1,25 @@
 """The owner, group, mode and ACL of a path that a client creates. The rules are those of open(2) and mkdir(2).
 
 A new version of a file is a new inode here, but users know an overwrite as a change of the content alone. So unless its
-writer has chosen a mode, it gets the permissions of the file that it replaces.
+writer has chosen a mode, it gets the permissions of the file that it replaces, and follows them until it has.
 """
 
 from __future__ import annotations
 
+from itertools import islice, takewhile
+
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied
+from pyalluxio.journal.entries import UpdateInodeEntry
 from pyalluxio.master.ops import checks
-from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import WRITE, Acl
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.master.state.inode_tree import Lookup, children, lookup
+from pyalluxio.master.state.inode_tree import inode as inode_of
+
+VERSIONS_MAX = 1_000  # unfinished versions of one file that follow its permissions
 
 
 def inherited(parent: Inode, owner: str, group: str, mode: int, unmasked_mode: int | None) -> Acl:
@@ -69,3 +75,29 @@ def kept(context: ReadContext, replaced_path: str) -> Acl | None:
     if old is None or old.is_directory:
         return None
     return old.acl if checks.may(context, old, WRITE) else acls.with_base(old.acl, context.user, None, None)
+
+
+def pass_on(context: OpContext, before: Inode) -> None:
+    """Give the new permissions of a file to its unfinished next versions that have the old ones.
+
+    Otherwise an overwrite would undo a `chmod` when it ends.
+
+    before  the inode without the change
+    """
+    if before.is_directory or (acl := inode_of(context.tx, before.id).acl) == before.acl:
+        return
+    example = paths.name(paths.beside(f"/{before.name}", 0))
+    # Temporary names are cut, so a long one may belong to another file, which must not be opened.
+    may_be_cut = len(example.encode()) > paths.NAME_BYTES_MAX - 4
+    if may_be_cut and not _is_narrower(acl, before.acl):
+        return
+    prefix = example[: example.rindex("0x")]
+    beside = takewhile(lambda child: child[0].startswith(prefix), children(context.tx, before.parent_id, prefix))
+    for name, version_id in list(islice(beside, VERSIONS_MAX)):
+        if paths.is_temporary(name) and inode_of(context.tx, version_id).acl == before.acl:
+            context.emit(UpdateInodeEntry(id=version_id, acl=acls.to_entry(acl)))
+
+
+def _is_narrower(new: Acl, old: Acl) -> bool:
+    has_same_names = (new.owner, new.group, new.users, new.groups) == (old.owner, old.group, old.users, old.groups)
+    return has_same_names and not (new.mode & ~old.mode or (new.mask or 0) & ~(old.mask or 0))

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import FileDoesNotExist, Internal, Unknown
 from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId, SetAclAction, SetAclEntry, UpdateInodeEntry
-from pyalluxio.master.ops import checks, limits
+from pyalluxio.master.ops import checks, limits, new_permissions
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.tree_walk import again, for_each_below
 from pyalluxio.master.ops.ufs_steps import StalePlan
@@ -72,6 +72,7 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
     if now is None:
         raise StalePlan.at(path)
     _change(context, request, now)
+    new_permissions.pass_on(context, now)
     context.remember(request.operation_id, now.id)
 
 

@@ -22,7 +22,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import checks, limits, pin_quotas
+from pyalluxio.master.ops import checks, limits, new_permissions, pin_quotas
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.pin_ledger import Charges
@@ -421,6 +421,8 @@ def _change(
         context.pins.note(context.tx, inode.id)
     if everything:
         _change_attributes(context, request, path, inode, fingerprint, operation_id)
+    if request.changes_permissions and path == request.path:  # the walk of a tree meets temporary files by itself
+        new_permissions.pass_on(context, inode)
 
 
 def _takes_charge(context: OpContext, request: SetAttributeRequest, path: str, inode: Inode) -> bool:

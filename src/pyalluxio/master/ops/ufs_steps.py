@@ -108,6 +108,7 @@ class ReadFingerprint(Struct, frozen=True):
     """Read the length and fingerprint of a written file; a given `content_hash` replaces the storage's.
 
     group  the group of a new file in the namespace: the result's `group` is set if the file has inherited another one
+    mode   of a temporary file: the stored one loses any further bits first, since its writer may have missed a `chmod`
     """
 
     path: str
@@ -115,6 +116,7 @@ class ReadFingerprint(Struct, frozen=True):
     mount_id: int
     content_hash: str | None = None
     group: str | None = None
+    mode: int | None = None
 
 
 class ListAll(Struct, frozen=True):

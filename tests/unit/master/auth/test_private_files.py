@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -343,6 +343,39 @@ async def test_an_overwrite_keeps_permissions_unless_it_has_a_mode(site: Site) -
     await site.ann.write_empty(SECRET, overwrite=True, mode=0o640)
     status = await site.ann.get_status(SECRET)
     assert (status.mode, status.has_extended_acl) == (0o640, False)
+
+
+@pytest.mark.parametrize("change", ["chmod", "chown", "setfacl"])
+async def test_an_overwrite_does_not_undo_a_change_of_permissions(site: Site, change: str) -> None:
+    cluster, wanted = site.cluster, dict[str, Any](overwrite=True, replaceWhenComplete=True)
+    await site.ann.set_attribute(SECRET, mode=0o644)
+    new = await cluster.create(SECRET, hasDefaultMode=True, **wanted)
+    with_own_mode = await cluster.create(SECRET, user="eve", **wanted)
+    own = await site.permissions(with_own_mode.path)
+    if change == "setfacl":
+        await site.ann.set_acl(SECRET, "MODIFY", ["user:eve:---"])
+    else:
+        await site.root.set_attribute(SECRET, mode=0o600, owner="bob" if change == "chown" else None)
+    changed = await site.permissions(SECRET)
+    await cluster.complete(new.path)
+    await cluster.rename(new.path, SECRET, replaceFile=True)
+    assert (await site.permissions(SECRET), await site.permissions(with_own_mode.path)) == (changed, own)
+
+
+async def test_a_chmod_during_an_overwrite_reaches_the_storage(site: Site, folder: Path) -> None:
+    cluster, path = site.cluster, "/local/open/g"
+    (folder / "open/g").chmod(0o644)
+    new = await cluster.create(
+        path, write_type=CACHE_THROUGH, overwrite=True, replaceWhenComplete=True, hasDefaultMode=True
+    )
+    await site.root.set_attribute(path, mode=0o600)
+    written = folder / "open" / paths.name(new.path)
+    written.touch()
+    written.chmod(new.mode)
+    await cluster.complete(new.path, ufsLength=0)
+    await cluster.rename(new.path, path, replaceFile=True)
+    assert (new.mode, (folder / "open/g").stat().st_mode & 0o777) == (0o644, 0o600)
+    assert (await cluster.status(path, interval_ms=0)).mode == 0o600
 
 
 async def test_an_overwrite_keeps_the_mode_of_a_file_that_was_never_loaded(site: Site, folder: Path) -> None:

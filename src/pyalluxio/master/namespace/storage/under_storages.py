@@ -250,7 +250,7 @@ class UnderStorages:
                     ufs, step.new_path, fence, lambda: self._rename(ufs, step, fence, is_repeated=is_repeated)
                 )
             case steps.ReadFingerprint():
-                status = await ufs.status(step.ufs_path)
+                status = await _status_within_mode(ufs, step)
                 length_bytes = -1 if status is None else status.length_bytes
                 text = fingerprint_text(ufs, status, step.content_hash)
                 group = "" if step.group is None else await _given_group(ufs, step.ufs_path, status, step.group)
@@ -593,6 +593,17 @@ async def _check_free(ufs: Ufs, step: steps.Rename, source: UfsStatus) -> Condit
             f"{step.new_ufs_path}, which is unknown here. Sync the metadata of that path first."
         )
     return None
+
+
+async def _status_within_mode(ufs: Ufs, step: steps.ReadFingerprint) -> UfsStatus | None:
+    status = await ufs.status(step.ufs_path)
+    if status is None or step.mode is None or ufs.is_object_store or status.mode == MODE_UNKNOWN:
+        return status
+    if not status.mode & 0o777 & ~step.mode:
+        return status
+    with suppress(AlluxioError):  # some file systems have one mode for all files
+        await ufs.set_mode(step.ufs_path, status.mode & step.mode)
+    return await ufs.status(step.ufs_path)
 
 
 async def _check_known(ufs: Ufs, step: steps.DeleteKnownDirectory) -> None:
