@@ -21,6 +21,12 @@ def without_passwords(text: str) -> str:
     return re.sub(_USER_INFO, _masked, text) if "@" in text and "://" in text else text
 
 
+def shown_uri(uri: str) -> str:
+    """Return the URI of a stored path without a password; the path stays as it is, whatever it looks like."""
+    service = re.match(r"[^/]*://[^/]*", uri) if "@" in uri else None
+    return uri if service is None else without_passwords(service[0]) + uri[service.end() :]
+
+
 def _masked(found: re.Match[str]) -> str:
     if found.string[max(0, found.start() - 5) : found.start()].lower().endswith(("http", "https")):
         return f"://{MASK}"

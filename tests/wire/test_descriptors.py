@@ -196,6 +196,7 @@ ADDITIONS = {
         "isDeferred": 10003,
         "knowsIfFileId": 10004,
         "publishesOnce": 10005,
+        "knowsDefaultMode": 10020,
     },
     "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001, "lengthBytes": 10002},
     "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001, "xattr": 10002, "nextRename": 10003},

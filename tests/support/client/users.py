@@ -12,7 +12,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import MasterClient
 from pyalluxio.processes.master.file_handlers import file_handlers
-from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.sasl import JWT, STATED, Identity
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -21,10 +21,10 @@ from tests.support.master.master_harness import Harness
 
 
 class _Client(MasterClient):
-    def __init__(self, cluster: Harness, user: str) -> None:
+    def __init__(self, cluster: Harness, user: str, groups: tuple[str, ...]) -> None:
         super().__init__(cast(LeaderFinder, None), ChannelOptions(user=user))
         self._handlers = {handler.method.name: handler for handler in file_handlers(cluster.master)}
-        self._caller = Call(Identity(user, user))
+        self._caller = Call(Identity(user, user, JWT if groups else STATED, groups))
 
     def _begin(self, name: str, request: Any) -> Any:
         handler = self._handlers[name]
@@ -47,9 +47,10 @@ class _Client(MasterClient):
 class UserFiles(AsyncFileSystem):
     """The client of one user. Its files are empty, so it needs no worker."""
 
-    def __init__(self, cluster: Harness, user: str) -> None:
+    def __init__(self, cluster: Harness, user: str, groups: tuple[str, ...] = ()) -> None:
+        """groups  those that the user's credential adds"""
         conf = conf_of({"alluxio.user.file.writetype.default": "MUST_CACHE"})
-        super().__init__(Context(_Client(cluster, user), ChannelOptions(user=user), conf), conf)
+        super().__init__(Context(_Client(cluster, user, groups), ChannelOptions(user=user), conf), conf)
 
     async def write_empty(self, path: str, write_type: str = "MUST_CACHE", **wanted: Any) -> None:
         """Make the calls of a writer; the options are those of `create_file`."""

@@ -16,10 +16,10 @@ ASK, BEGIN, END = publication_pb2.ASK, publication_pb2.BEGIN, publication_pb2.EN
 DATA = b"12345"
 
 
-async def step(cluster: Harness, kind: int, ufs_path: str, **fields: Any) -> Any:
+async def step(cluster: Harness, kind: int, ufs_path: str, mount_id: int = 1, **fields: Any) -> Any:
     """Send one step of a worker's publication."""
     publication = publication_pb2.Step(kind=kind, ufsPath=ufs_path, **fields)
-    request = messages.GetUfsInfoPRequest(mountId=1, options=messages.GetUfsInfoPOptions(publication=publication))
+    request = messages.GetUfsInfoPRequest(mountId=mount_id, options={"publication": publication})
     reply = await cluster.workers.get_ufs_info(request, Call(Identity(OWNER, OWNER)))
     return reply.publication
 

@@ -106,6 +106,7 @@ class MasterClient:
     ) -> None:
         self.suspect_after_s = suspect_after_s
         self.finder = finder
+        self.keeps_permissions = False  # the leader of the last creation passes them on to new versions of a file
         self.policy = policy or RetryPolicy()
         self._options = options
         self._clock = clock
@@ -388,7 +389,7 @@ class MasterClient:
         """Create an incomplete file; return its status, and the other facts of `NewFile`."""
         reply = await self.call(method(FILES, "CreateFile"), pb.CreateFilePRequest(path=path, options=options))
         block_id = reply.onlyBlockId if reply.HasField("onlyBlockId") else None
-        created = info.file_info(reply.fileInfo)
+        created, self.keeps_permissions = info.file_info(reply.fileInfo), reply.knowsDefaultMode
         return created, reply.knowsFileIds, block_id, reply.isDeferred, reply.publishesOnce, reply.knowsIfFileId
 
     async def new_block_id(self, path: str, block_count: int, options: Any) -> int:

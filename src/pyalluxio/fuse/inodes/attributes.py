@@ -110,12 +110,16 @@ class Attributes(Struct, array_like=True, gc=False):
 
     def merge(self, before: Attributes, theirs: Attributes) -> None:
         """Take what another client has changed since `before`, unless it was changed here, too; but not the times."""
-        for name in ("mode", "owner", "group", "group_bits"):
-            if getattr(self, name) == getattr(before, name):
-                setattr(self, name, getattr(theirs, name))
+        self.merge_permissions(before, theirs)
         names = {*before.xattr, *theirs.xattr} - {MTIME}
         taken = {name: theirs.xattr.get(name) for name in names if self.xattr.get(name) == before.xattr.get(name)}
         self.xattr = {name: value for name, value in {**self.xattr, **taken}.items() if value is not None}
+
+    def merge_permissions(self, before: Attributes, theirs: Attributes) -> None:
+        """Like `merge`, without the extended attributes."""
+        for name in ("mode", "owner", "group", "group_bits"):
+            if getattr(self, name) == getattr(before, name):
+                setattr(self, name, getattr(theirs, name))
 
     def mtime_value(self, modified_ns: int) -> bytes:
         """Return the value of `MTIME` for a time."""

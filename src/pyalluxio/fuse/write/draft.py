@@ -106,6 +106,7 @@ class Draft:
         self._is_new = created is not None  # no version of it was stored yet
         self._unchanged = copy.copy(node.attributes)  # of the stored version, as last seen
         self._has_committed = False
+        self._gives_mode = True  # the next version is created with a mode of its own
         self._is_copy = False
         self._needs_lock = False  # the masters cannot check that the path still has the original
         self._failure: int | None = None
@@ -664,7 +665,8 @@ class Draft:
 
     def _wanted(self) -> dict[str, Any]:
         facts = self._node.attributes
-        if self._is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None):
+        self._gives_mode = self._is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None)
+        if self._gives_mode:
             return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
         # The master passes on the owner and the ACL, too.
         return {"overwrite": True, "default_mode": facts.mode_without_acl & 0o777, "xattr": facts.xattr}
@@ -697,6 +699,8 @@ class Draft:
         status = await self._tree.status(path)
         if status is not None and status.file_id == begun.file_id:
             stored, first = Attributes.of(status), Attributes.of(begun)
+            if not self._gives_mode and self._tree.fs.context.master.keeps_permissions:
+                node.attributes.merge_permissions(self._unchanged, stored)  # it has all changes by other clients
             if node.attributes.group == begun.group:  # else the under storage's choice would be undone
                 node.attributes.group = stored.group
             for name in ("mode", "owner"):  # nor a change by another client during the upload

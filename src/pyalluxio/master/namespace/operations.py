@@ -554,7 +554,7 @@ class FileSystemMaster:
                 with self.view(user) as context:
                     is_new = not context.is_done(request.operation_id) and delete.check(context, request)
                 if is_new:
-                    await self.published.reconciler.drop_all(lock)
+                    await self.published.reconciler.drop_all(lock, user)
             if planned is None:
                 await self._delete_here(user, request, delete.NO_UFS, change)
                 return

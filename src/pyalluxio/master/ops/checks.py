@@ -16,11 +16,11 @@ from contextlib import contextmanager
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, FileReplaced, ReadOnly
 from pyalluxio.ids import ROOT_INODE_ID
-from pyalluxio.journal.entries import UfsMode
+from pyalluxio.journal.entries import PERSISTED, UfsMode
 from pyalluxio.master.ops import stored_permissions
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.key_folders import BOOKKEEPING
-from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, format_bits, format_mode, permitted
+from pyalluxio.master.state.acl import ALL, EXECUTE, NONE, READ, WRITE, Acl, format_bits, format_mode, permitted
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, ancestors, lookup, path_of
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -169,14 +169,41 @@ def deletion_refusal(
         return denied(context.user, WRITE, path, inode)
     if inode.child_count and not may_empty(context, inode):
         return denied(context.user, ALL, path, inode)
-    if alluxio_only and inode.owner != context.user:
-        # Without READ, the caller could have it loaded again into a folder of its own, under another default ACL.
-        is_closed = is_secure and not may(context, inode, READ)
-        if is_closed or stored_permissions.are_stricter(inode, parent, context.mounts.mount_of(path), context.user):
-            return AccessDenied(
-                f"user={context.user} may not drop the metadata of {path}, since its permissions would be lost. Its "
-                f"owner {inode.owner} or a superuser may; `fs loadMetadata -F` finds changes of the under storage."
-            )
+    if alluxio_only and (refusal := _drop_refusal(context, path, parent, inode)):
+        return refusal
+    return _sticky_refusal(context, path, parent, inode)
+
+
+def _drop_refusal(context: ReadContext, path: str, parent: Inode, inode: Inode) -> AccessDenied | None:
+    if inode.owner == context.user:
+        return None
+    # Without READ, the caller could have it loaded again into a folder of its own, under another default ACL.
+    mount = context.mounts.mount_of(path)
+    if is_closed(context, inode.acl) or stored_permissions.are_stricter(inode, parent, mount, context.user):
+        return AccessDenied(
+            f"user={context.user} may not drop the metadata of {path}, since its permissions would be lost. Its "
+            f"owner {inode.owner} or a superuser may; `fs loadMetadata -F` finds changes of the under storage."
+        )
+    return None
+
+
+def is_closed(context: ReadContext, acl: Acl) -> bool:
+    """Return whether secure mode must keep content with these permissions from the caller."""
+    return is_strict(context) and acl.owner != context.user and not permitted(acl, context.user, context.groups) & READ
+
+
+def expiry_refusal(context: ReadContext, path: str, inode: Inode, *, alluxio_only: bool) -> AccessDenied | None:
+    """Return why the caller's TTL spares a path below its folder, with everything below that; None if it does not."""
+    if has_all_rights(context):
+        return None
+    parent = inode_of(context.tx, inode.parent_id)
+    refusal = _drop_refusal(context, path, parent, inode) if alluxio_only else None
+    comes_back = alluxio_only and inode.persistence_state == PERSISTED and (inode.is_directory or inode.completed)
+    if refusal or comes_back:
+        return refusal
+    for folder in (parent, inode) if inode.child_count else (parent,):
+        if folder.owner != context.user and not may_empty(context, folder):
+            return denied(context.user, ALL, path, folder)
     return _sticky_refusal(context, path, parent, inode)
 
 

@@ -277,6 +277,8 @@ def _add_file(
             operation_id=request.operation_id,
         )
     )
+    if paths.is_temporary(request.path):
+        new_permissions.record_origin(context, inode_id, request.path, request.permissions_of)
     inode = require(context.tx.get(INODES, inode_id), f'File "{request.path}"')
     if inode.pinned:
         context.pins.note(context.tx, inode_id)

@@ -17,7 +17,7 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, key_folders, limits, new_permissions
+from pyalluxio.master.ops import checks, key_folders, limits, new_permissions, ttl_rights
 from pyalluxio.master.ops.context import OpContext, ReadContext, require
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StepResult, UfsResults
 from pyalluxio.master.ops.write_type import WriteType
@@ -250,6 +250,8 @@ def add_directory(
             operation_id=operation_id,
         )
     )
+    if request.ttl_ms != NO_TTL:
+        ttl_rights.record_setter(context, inode_id, request.ttl_action)
     if result is not None and result.fingerprint:
         context.emit(UpdateInodeEntry(id=inode_id, ufs_fingerprint=result.fingerprint))
     return require(context.tx.get(INODES, inode_id), f'Directory "{path}"')

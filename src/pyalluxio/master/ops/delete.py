@@ -80,6 +80,7 @@ class DeleteRequest(Struct):
     unfinished_id: int | None = None  # delete only this file, and only if its writer has abandoned it
     file_id: int | None = None  # delete only this file
     is_key: bool = False  # as in a bucket: its directory gets no marker; see `namespace/calls/empty_prefixes.py`
+    is_expiry: bool = False  # by the caller's TTL: the right to remove the path itself was checked when that was set
 
 
 class UfsOutcome(Struct):
@@ -281,6 +282,8 @@ def may_skip_listing(context: ReadContext) -> bool:
 
 
 def _refusal(context: ReadContext, request: DeleteRequest, path: str, inode: Inode) -> AccessDenied | None:
+    if request.is_expiry:
+        return checks.expiry_refusal(context, path, inode, alluxio_only=request.alluxio_only)
     return checks.deletion_refusal(context, path, inode, is_top=False, alluxio_only=request.alluxio_only)
 
 
@@ -454,7 +457,8 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
     """Return the path and its inode if the caller may delete it. Raises like `run`."""
     path = request.path
     found = lookup(context.tx, path)
-    checks.check_removal(context, found)
+    if not request.is_expiry:
+        checks.check_removal(context, found)
     if not request.alluxio_only:
         checks.check_writable_mount(context, path)
     inode = found.inode
@@ -480,7 +484,8 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
         raise InvalidPath("Cannot delete the root directory")
     # A writer may give up its version of a file that belongs to another user: temporary names are never loaded.
     comes_back = request.alluxio_only and not paths.is_temporary(path)
-    checks.check_deletion(context, path, inode, is_top=True, alluxio_only=comes_back)
+    if not (request.is_expiry and inode.owner == context.user):
+        checks.check_deletion(context, path, inode, is_top=True, alluxio_only=comes_back)
     return found, inode
 
 

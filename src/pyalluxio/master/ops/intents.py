@@ -51,8 +51,15 @@ _KINDS: dict[str, type[Any]] = {
     "setAttribute": SetAttributeRequest,
     "setAcl": SetAclRequest,
 }
-_OF_FILES = {intents.OLDER_VERSION, intents.PUBLISHED, intents.TARGET, intents.PINNER}
-_WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None}
+_OF_FILES = {
+    intents.OLDER_VERSION,
+    intents.PUBLISHED,
+    intents.TARGET,
+    intents.PINNER,
+    intents.ACTING_USER,
+    intents.VERSION_OF,
+}
+_WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None, "is_expiry": False}
 _NAMES = {kind: name for name, kind in _KINDS.items()}
 
 

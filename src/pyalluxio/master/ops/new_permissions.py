@@ -10,14 +10,15 @@ from itertools import islice, takewhile
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied
-from pyalluxio.journal.entries import UpdateInodeEntry
-from pyalluxio.master.ops import checks
+from pyalluxio.journal.entries import UpdateInodeEntry, XAttrStrategy
+from pyalluxio.master.ops import acting_user, checks
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state.acl import WRITE, Acl
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.intents import VERSION_OF
 
 VERSIONS_MAX = 1_000  # unfinished versions of one file that follow its permissions
 
@@ -87,17 +88,23 @@ def pass_on(context: OpContext, before: Inode) -> None:
     if before.is_directory or (acl := inode_of(context.tx, before.id).acl) == before.acl:
         return
     example = paths.name(paths.beside(f"/{before.name}", 0))
-    # Temporary names are cut, so a long one may belong to another file, which must not be opened.
-    may_be_cut = len(example.encode()) > paths.NAME_BYTES_MAX - 4
-    if may_be_cut and not _is_narrower(acl, before.acl):
-        return
     prefix = example[: example.rindex("0x")]
     beside = takewhile(lambda child: child[0].startswith(prefix), children(context.tx, before.parent_id, prefix))
     for name, version_id in list(islice(beside, VERSIONS_MAX)):
-        if paths.is_temporary(name) and inode_of(context.tx, version_id).acl == before.acl:
+        version = inode_of(context.tx, version_id)
+        is_its_own = not _may_be_cut(name) or (version.xattr or {}).get(VERSION_OF) == before.name.encode()
+        if paths.is_temporary(name) and is_its_own and version.acl == before.acl:
             context.emit(UpdateInodeEntry(id=version_id, acl=acls.to_entry(acl)))
 
 
-def _is_narrower(new: Acl, old: Acl) -> bool:
-    has_same_names = (new.owner, new.group, new.users, new.groups) == (old.owner, old.group, old.users, old.groups)
-    return has_same_names and not (new.mode & ~old.mode or (new.mask or 0) & ~(old.mask or 0))
+def record_origin(context: OpContext, file_id: int, path: str, permissions_of: str) -> None:
+    """Record what `pass_on` and `check_target` cannot tell from the name and the owner of a new hidden file."""
+    if permissions_of and _may_be_cut(paths.name(path)):
+        xattr = {VERSION_OF: paths.name(permissions_of).encode()}
+        context.emit(UpdateInodeEntry(id=file_id, xattr=xattr, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
+    if context.terms.groups and checks.is_superuser(context) and inode_of(context.tx, file_id).owner == context.user:
+        acting_user.record(context, file_id)
+
+
+def _may_be_cut(temporary_name: str) -> bool:
+    return len(temporary_name.encode()) > paths.NAME_BYTES_MAX - 4  # a character has up to 4 bytes

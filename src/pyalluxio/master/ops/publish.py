@@ -17,7 +17,15 @@ from pyalluxio.journal.entries import (
     UpdateInodeEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import load_metadata, older_version, persist_done, sync_metadata, target_write, write_through
+from pyalluxio.master.ops import (
+    checks,
+    load_metadata,
+    older_version,
+    persist_done,
+    sync_metadata,
+    target_write,
+    write_through,
+)
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
@@ -134,6 +142,11 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
         return Holder.OWNER
     replaces = entry.is_final or inode.persistence_state == TO_BE_PERSISTED or older_version.is_stored(inode)
     return Holder.SUCCESSOR if replaces else Holder.NOBODY
+
+
+def is_private(context: ReadContext, entry: PublicationEntry) -> bool:
+    """Return whether the object of a publication is closed to the caller."""
+    return entry.acl is not None and checks.is_closed(context, acls.from_entry(entry.acl))
 
 
 def adopt(

@@ -33,7 +33,7 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsStep,
 )
 from pyalluxio.master.state import features
-from pyalluxio.master.state.acl import READ, WRITE
+from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, children_first, inode_at, lookup
@@ -209,8 +209,7 @@ def _kept_version(context: ReadContext, checked: _Checked, request: RenameReques
         return ""
     if not features.is_on(context.tx, Feature.OLDER_VERSIONS):
         return ""
-    is_closed = checked.replaced.owner != context.user and not checks.may(context, checked.replaced, READ)
-    if is_closed and context.settings.is_secure and checked.inode.acl != checked.replaced.acl:
+    if checks.is_closed(context, checked.replaced.acl) and checked.inode.acl != checked.replaced.acl:
         return ""  # if the new file were dropped or lost, that content would come back without its permissions
     return older_version.kept_for(checked.replaced, checked.inode)
 

@@ -22,7 +22,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import checks, limits, new_permissions, pin_quotas
+from pyalluxio.master.ops import checks, limits, new_permissions, pin_quotas, ttl_rights
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.pin_ledger import Charges
@@ -308,7 +308,7 @@ def _check_strictly(context: ReadContext, request: SetAttributeRequest, found: L
 def _check_expiry(context: ReadContext, found: Lookup, action: TtlAction | None) -> None:
     """Check that the caller could now delete what a TTL will."""
     if action is TtlAction.DELETE_ALLUXIO:
-        checks.check_owner(context, found)  # see `ttl_expire.Due.user`
+        checks.check_owner(context, found)  # its permissions would be lost
     if action not in (None, TtlAction.FREE):
         checks.check_removal(context, found)
         if found.names:
@@ -473,6 +473,8 @@ def _change_attributes(
     if inode.is_directory and request.sticky not in (None, inode.is_sticky):
         strategy = XAttrStrategy.UNION_REPLACE if request.sticky else XAttrStrategy.DELETE_KEYS
         context.emit(UpdateInodeEntry(id=inode.id, xattr=dict(STICKY_XATTR), xattr_update_strategy=strategy))
+    if inode.is_directory:
+        ttl_rights.record_setter(context, inode.id, _new_ttl_action(request, inode))
     if request.ttl_ms is not None and request.ttl_ms != inode.ttl_ms:
         entry.ttl = request.ttl_ms
     if request.ttl_action is not None and request.ttl_action != inode.ttl_action:

@@ -7,7 +7,7 @@ from collections.abc import Container
 from msgspec import Struct
 
 from pyalluxio.journal.entries import TtlAction, UpdateInodeEntry
-from pyalluxio.master.ops import free
+from pyalluxio.master.ops import free, ttl_rights
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.free import FreeRequest, FreeResult
@@ -26,14 +26,15 @@ class Due(Struct, frozen=True):
     path: str
     action: TtlAction
     is_directory: bool
-    # Whose rights delete it; None: the master's. In secure mode a folder's owner drops its metadata, since it could
-    # otherwise have the private files that others put there later loaded again with the defaults of the mount.
-    user: str | None = None
+    user: str | None = None  # whose rights delete it; None: the master's
 
     def delete_request(self) -> DeleteRequest:
         """Return how it is deleted; DELETE_ALLUXIO leaves the under storage alone."""
         return DeleteRequest(
-            self.path, recursive=self.is_directory, alluxio_only=self.action is TtlAction.DELETE_ALLUXIO
+            self.path,
+            recursive=self.is_directory,
+            alluxio_only=self.action is TtlAction.DELETE_ALLUXIO,
+            is_expiry=self.user is not None,
         )
 
 
@@ -67,8 +68,7 @@ def due_by_id(context: ReadContext, inode_id: int) -> Due | None:
 
 
 def _due(context: ReadContext, inode: Inode) -> Due:
-    is_owners = context.settings.is_secure and inode.is_directory and inode.ttl_action is TtlAction.DELETE_ALLUXIO
-    user = inode.owner if is_owners and inode.owner else None
+    user = ttl_rights.expiring_user(context, inode)
     return Due(inode.id, path_of(context.tx, inode), inode.ttl_action, inode.is_directory, user)
 
 

@@ -1,6 +1,7 @@
-"""In secure mode, a user cannot have a TTL delete or drop what that user may not: the master expires paths for anyone.
+"""In secure mode, a user cannot have a TTL delete or drop what that user may not.
 
-`set_attribute` checks a TTL that is set. These are the other ways in which another user's path comes under one.
+`set_attribute` checks a TTL that is set. A folder may get other users' paths later, so it expires with the rights of
+the user who set its TTL. The master expires files with its own.
 """
 
 from __future__ import annotations
@@ -10,11 +11,28 @@ from collections.abc import Generator
 from pyalluxio import path as paths
 from pyalluxio.errors import AccessDenied
 from pyalluxio.journal.entries import TtlAction
-from pyalluxio.master.ops import checks
-from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops import acting_user, checks
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.tree_walk import for_each_below
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import lookup
+
+
+def record_setter(context: OpContext, folder_id: int, action: TtlAction | None) -> None:
+    """Record that the caller has given a folder a TTL with this action; None: it has not."""
+    if context.settings.is_secure and action not in (None, TtlAction.FREE):
+        acting_user.record(context, folder_id)
+
+
+def expiring_user(context: ReadContext, inode: Inode) -> str | None:
+    """Return whose rights delete an expired path; None: the master's.
+
+    Release 0.3 recorded no user. The owner stands in where private files could come back with the mode of the mount.
+    """
+    if not (context.settings.is_secure and inode.is_directory):
+        return None
+    drops = inode.ttl_action is TtlAction.DELETE_ALLUXIO
+    return acting_user.of(inode) or (inode.owner if drops and inode.owner else None)
 
 
 def action_for(context: ReadContext, owner: str, ttl_ms: int, action: TtlAction) -> TtlAction:

@@ -14,6 +14,7 @@ from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.intents import PUBLISHED
 from pyalluxio.master.state.mount_table import MountInfo, normalise_uri
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.reserved_paths import persist_path
 
 
@@ -23,10 +24,10 @@ def path_at(context: ReadContext, mount_id: int, ufs_path: str) -> str:
     Raises:  FileDoesNotExist: it was unmounted, or the path is not below it.
     """
     mount = context.mounts.by_id(mount_id)
-    wanted = normalise_uri(ufs_path)
-    if mount is None or not wanted.startswith(mount.ufs_uri):
+    wanted = shown_uri(normalise_uri(ufs_path))  # as a client may know it
+    if mount is None or not wanted.startswith(top := shown_uri(mount.ufs_uri)):
         raise FileDoesNotExist(f"No file is written through to {ufs_path}: no mount with id {mount_id} contains it.")
-    rest = wanted[len(mount.ufs_uri) :].strip("/")
+    rest = wanted[len(top) :].strip("/")
     return paths.join(mount.path, rest) if rest else mount.path
 
 

@@ -29,7 +29,7 @@ from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, complete_file, publish, target_write, write_through
+from pyalluxio.master.ops import acting_user, checks, complete_file, publish, target_write, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.complete_file import CompleteFileRequest
 from pyalluxio.master.ops.context import OpContext
@@ -135,7 +135,8 @@ class Publications:
             path = write_through.path_at(context, mount_id, step.overflowedUfsPath or step.ufsPath)
             target = write_through.path_at(context, mount_id, step.targetUfsPath) if step.targetUfsPath else path
             file = context.tx.get(INODES, step.fileId) if step.targetUfsPath else None
-            is_superusers = file is not None and checks.is_superuser(self._master.read_context(context.tx, file.owner))
+            writer = None if file is None else acting_user.of(file) or file.owner
+            is_superusers = writer is not None and checks.is_superuser(self._master.read_context(context.tx, writer))
         kind = Kind.PERSISTED if step.isPersisted else Kind.HIDDEN if step.targetUfsPath else Kind.IN_PLACE
         length = step.length if step.HasField("length") else -1
         entry = PublicationEntry(

@@ -16,6 +16,7 @@ from typing import Protocol
 from pyalluxio import path as paths
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import REFUSALS, AlluxioError, FileDoesNotExist
+from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -159,9 +160,16 @@ class Reconciler:
             await self._master.under_storages.health(each.entry.mount_id).insist(partial(settle, each), now_s())
         return bool(by_path)
 
-    async def drop_all(self, lock: PathLock) -> None:
-        """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay."""
-        await self._close(self._published.below(lock.paths))
+    async def drop_all(self, lock: PathLock, user: str | None = None) -> None:
+        """Close all publications that a lock covers: their files leave the namespace, and their objects are to stay.
+
+        Those that `user` may not read stay open, or their objects would be loaded with the mode of the mount.
+        """
+        with self._master.view(user) as context:
+            dropped = [
+                each for each in self._published.below(lock.paths) if not publish.is_private(context, each.entry)
+            ]
+        await self._close(dropped)
 
     async def give_up(self, file_id: int) -> None:
         """Spare what may appear for a file whose writer has seen it fail. In a folder, the hash tells the author."""
@@ -195,6 +203,11 @@ class Reconciler:
     def _decide(self, publication: Publication, what: Found, found: FoundStatus | None) -> tuple[Step, State]:
         with self._master.view() as context:
             holder = publish.holder_of(context, publication.entry, "" if found is None else found.fingerprint)
+            if holder in (Holder.SUCCESSOR, Holder.OWNER):
+                file = lookup(context.tx, publication.entry.path).deepest
+                of_owner = self._master.read_context(context.tx, file.owner)
+                if file.persistence_state != PERSISTED and publish.is_private(of_owner, publication.entry):
+                    holder = Holder.NOBODY  # as an older version, it could come back without its permissions
             waits = what is Found.OWN and holder in (Holder.WRITING, Holder.OTHER_WRITER)
             publication.awaited_id = lookup(context.tx, publication.entry.path).deepest.id if waits else None
         return publication.decide(what, holder, may_still_arrive=publication.look_count < len(PAUSES_S))

@@ -25,6 +25,10 @@ FOLDER = "pyalluxio.folder"
 SUPERUSER_MOUNTS = f"{FOLDER}.superuser-mounts"
 # Set on the root, one for each quota (`quotas.py`); and on pinned inodes, who is charged (`ops/pin_quotas.py`).
 QUOTA_PREFIX, PINNER = f"{FOLDER}.quota.", f"{FOLDER}.pinner"
+# Set on folders with a TTL, and on hidden files (`ops/acting_user.py`).
+ACTING_USER = f"{FOLDER}.acting-user"
+# Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).
+VERSION_OF = f"{FOLDER}.version-of"
 # Set on files: the version that the under storage has until it has this one (`ops/older_version.py`).
 OLDER_VERSION = "pyalluxio.older-version"
 # Length and hash of what a worker has stored for a file that is not complete yet.

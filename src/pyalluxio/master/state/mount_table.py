@@ -13,6 +13,7 @@ from msgspec import Struct, field
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
+from pyalluxio.passwords import shown_uri
 
 
 class MountInfo(Struct, frozen=True):
@@ -75,14 +76,15 @@ class MountTable(Struct, frozen=True):
 
         Raises:  InvalidPath: no mount point with the same scheme and authority contains it.
         """
-        wanted = normalise_uri(ufs_uri)
+        wanted = shown_uri(normalise_uri(ufs_uri))
         best: MountInfo | None = None
         for mount in self.mounts.values():
-            if uri_is_below(wanted, mount.ufs_uri) and (best is None or len(mount.ufs_uri) > len(best.ufs_uri)):
+            is_inside = uri_is_below(wanted, shown_uri(mount.ufs_uri))
+            if is_inside and (best is None or len(mount.ufs_uri) > len(best.ufs_uri)):
                 best = mount
         if best is None:
             raise InvalidPath(f'No mount point contains "{ufs_uri}"; `alluxio fs mount` lists them.')
-        rest = wanted[len(best.ufs_uri) :].strip("/")
+        rest = wanted[len(shown_uri(best.ufs_uri)) :].strip("/")
         return paths.join(best.path, rest) if rest else best.path
 
     def by_id(self, mount_id: int) -> MountInfo | None:

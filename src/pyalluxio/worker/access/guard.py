@@ -30,6 +30,7 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.ids import file_id_of_block, sequence_number
+from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
@@ -317,7 +318,7 @@ def _block_bytes(block_id: int, grant: Any) -> int:
 def _may_be_newer(options: Any, grant: Any) -> bool:
     """Return whether a caller names a place that the file may have got after the grant was made."""
     if options.ufs_path:
-        return bool(options.ufs_path != grant.ufsPath)
+        return options.ufs_path not in (grant.ufsPath, shown_uri(grant.ufsPath))
     return bool(options.block_in_ufs_tier and not (grant.mayOverflow or grant.ufsPath))
 
 

@@ -9,20 +9,22 @@ from typing import Any, NamedTuple
 import pytest
 
 from pyalluxio import path as paths
-from pyalluxio.client.options import pmode
+from pyalluxio.client.options import create_file, pmode
 from pyalluxio.errors import AccessDenied, FailedPrecondition, NotFound, Unknown
-from pyalluxio.journal.entries import RenameEntry
+from pyalluxio.journal.entries import RenameEntry, TtlAction, UpdateInodeEntry
 from pyalluxio.master.ops import intents, new_permissions
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.state.acl import READ
+from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER, overflow_folder
 from pyalluxio.wire.auth.tls import SECURE
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.client.users import UserFiles
-from tests.support.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness
+from tests.support.master.master_harness import CACHE_THROUGH, OWNER, Disk, Harness, settle
 from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.master.periodic_checks import checks
+from tests.support.master.publishing import BEGIN, END, step
 
 BLOCKS = overflow_folder("")[1:]
 SECRET = "/b/secret"
@@ -46,6 +48,12 @@ class Site(NamedTuple):
     async def permissions(self, path: str) -> tuple[object, ...]:
         status = await self.root.get_status(path, load_metadata_type="NEVER")
         return status.owner, status.group, status.mode, status.acl
+
+    async def after_expiry(self) -> list[str]:
+        """Let TTLs of a second expire, and return the paths that are left."""
+        self.cluster.clock.ms += 2000
+        await checks(self.cluster).expire_ttl()
+        return sorted(set(await self.cluster.names("/b", recursive=True, load=messages.NEVER)) - {SECRET})
 
     async def rename_unchecked(self, path: str, new_path: str) -> None:
         """Give a path a name that earlier versions allowed."""
@@ -313,6 +321,74 @@ async def test_a_ttl_is_no_way_into_a_closed_folder(site: Site, folder: Path, ho
     await site.eve.rename("/local/own", "/local/trash/own")
 
 
+@only_secure
+@pytest.mark.parametrize("action", ["DELETE", "DELETE_ALLUXIO"])
+@pytest.mark.parametrize("setter", ["creator", "bob", "superuser"])
+async def test_a_ttl_has_the_rights_of_the_user_who_set_it(site: Site, setter: str, action: str) -> None:
+    await site.eve.create_directory("/b/tmp", mode=0o777, ttl_ms=1000, ttl_action=action)
+    if setter != "creator":
+        await site.root.set_attribute("/b/tmp", owner="ann" if action == "DELETE" else "bob")
+        bob = UserFiles(site.cluster, "bob", ("supergroup",) if setter == "superuser" else ())
+        await bob.set_attribute("/b/tmp", ttl_ms=999, ttl_action=action)
+    await site.cluster.create("/b/tmp/open", user="eve", xattr={"replaces those of its folder": b""})
+    await site.ann.create_directory("/b/tmp/anns", mode=0o700)
+    await site.ann.write_empty("/b/tmp/anns/f")
+    assert await site.after_expiry() == ([] if setter == "superuser" else ["/b/tmp", "/b/tmp/anns", "/b/tmp/anns/f"])
+
+
+@only_secure
+async def test_a_ttl_spares_a_folder_that_its_owner_has_closed_since(site: Site) -> None:
+    await site.ann.create_directory("/b/anns", mode=0o777)
+    await site.eve.set_attribute("/b/anns", ttl_ms=1000, ttl_action="DELETE")
+    await site.ann.set_attribute("/b/anns", mode=0o700)
+    await site.ann.write_empty("/b/anns/f")
+    assert await site.after_expiry() == ["/b/anns", "/b/anns/f"]
+
+
+@only_secure
+@pytest.mark.parametrize("action", ["DELETE", "DELETE_ALLUXIO"])
+async def test_a_ttl_needs_no_write_permission_above_its_folder(site: Site, action: str) -> None:
+    await site.eve.create_directory("/b/tmp", ttl_ms=1000, ttl_action=action)
+    await site.eve.write_empty("/b/tmp/f")
+    await site.root.set_attribute("/b", mode=0o755)
+    assert await site.after_expiry() == []
+
+
+@only_secure
+async def test_a_ttl_of_an_earlier_version_drops_all_that_comes_back_the_same(site: Site) -> None:
+    await site.cluster.mount("/b/m", MemoryBucket(["d/stored/f", "d/mixed/f"]).uri)
+    await site.cluster.names("/b/m", recursive=True)
+    await site.root.set_attribute("/b/m/d", owner="eve")
+    await site.root.write_empty("/b/m/d/mixed/cached")
+    entry = UpdateInodeEntry(
+        id=(await site.root.get_status("/b/m/d")).file_id, ttl=1, ttl_action=TtlAction.DELETE_ALLUXIO
+    )
+    await site.cluster.master.pipeline.submit(lambda batch: batch.emit(entry))
+    assert await site.after_expiry() == ["/b/m", "/b/m/d", "/b/m/d/mixed", "/b/m/d/mixed/cached"]
+
+
+@only_secure
+@pytest.mark.parametrize("mode", [0o600, 0o644])
+@pytest.mark.parametrize("is_settled", [True, False])
+async def test_a_late_private_object_does_not_stay_behind_another_file(site: Site, mode: int, is_settled: bool) -> None:
+    cluster, published = site.cluster, site.cluster.master.file_system.published
+    await cluster.cached_file("/b/f", [await cluster.worker()], persist_wait_ms=0, user="ann")
+    await site.ann.set_attribute("/b/f", mode=mode)
+    file = await cluster.status("/b/f")
+    attempt = dict[str, Any](mount_id=file.mountId, fileId=file.fileId, number=1, isPersisted=True)
+    await step(cluster, BEGIN, file.ufsPath, length=5, contentHash="a" * 32, **attempt)
+    await step(cluster, END, file.ufsPath, **attempt)
+    await settle()
+    await site.eve.write_empty("/b/f", "ASYNC_THROUGH", overwrite=True, mode=0o644)
+    site.bucket.store("f")
+    site.bucket.objects["f"] = Stored("f", 5, 1000, "a" * 32)
+    if is_settled:
+        async with cluster.master.file_system.locks.hold(("/b/f",), 5) as lock:
+            assert await published.reconciler.settle_all(lock)
+    await site.eve.delete("/b/f", alluxio_only=True)
+    assert ("/b/f" in await cluster.names("/b", user="eve", interval_ms=0)) == (mode == 0o644)
+
+
 # --- new versions --------------------------------------------------------------------------------------------------
 
 
@@ -360,6 +436,18 @@ async def test_an_overwrite_does_not_undo_a_change_of_permissions(site: Site, ch
     await cluster.complete(new.path)
     await cluster.rename(new.path, SECRET, replaceFile=True)
     assert (await site.permissions(SECRET), await site.permissions(with_own_mode.path)) == (changed, own)
+
+
+@pytest.mark.parametrize("length", [224, 255])
+async def test_a_version_with_a_cut_name_follows_only_its_own_file(site: Site, length: int) -> None:
+    path, other, versions = "/b/" + "n" * length, "/b/" + "n" * 240, []
+    for each in (path, other):
+        await site.ann.write_empty(each, mode=0o644)
+        versions.append(await site.cluster.create(each, overwrite=True, replaceWhenComplete=True, hasDefaultMode=True))
+    await site.ann.set_acl(path, "MODIFY", ["user:eve:---"])
+    await site.ann.set_attribute(path, mode=0o660)
+    for each, version in zip((path, other), versions, strict=True):
+        assert await site.permissions(version.path) == await site.permissions(each)
 
 
 async def test_a_chmod_during_an_overwrite_reaches_the_storage(site: Site, folder: Path) -> None:
@@ -450,6 +538,18 @@ async def test_no_detour_passes_the_sticky_bit(site: Site) -> None:
     with cluster.master.file_system.view() as context, pytest.raises(AccessDenied, match="sticky bit"):
         new_permissions.check_target(context, hidden.path, SECRET)
     await site.ann.delete(SECRET)
+
+
+@only_secure
+async def test_a_superuser_by_credential_replaces_an_object_in_a_sticky_folder(site: Site) -> None:
+    await site.root.set_attribute("/b", mode=0o1777)
+    bob, old = UserFiles(site.cluster, "bob", ("supergroup",)), await site.root.get_status(SECRET)
+    wanted = create_file(bob.defaults, write_type="THROUGH", overwrite=True, mode=0o644)
+    new, *_ = await bob.context.master.create_file(SECRET, wanted)
+    granted = await step(
+        site.cluster, BEGIN, new.ufs_path, new.mount_id, fileId=new.file_id, targetUfsPath=old.ufs_path
+    )
+    assert granted.ifHash == site.bucket.objects["secret"].content_hash
 
 
 @pytest.mark.parametrize("how", ["replace", "ASYNC_THROUGH", "MUST_CACHE"])

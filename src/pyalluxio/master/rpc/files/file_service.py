@@ -62,6 +62,7 @@ from pyalluxio.master.rpc.files.writers import Writers
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -135,7 +136,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             self._master.published.overwrite(reply.fileInfo.fileId)
             if may_replace:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
-        reply.knowsFileIds = True
+        reply.knowsFileIds = reply.knowsDefaultMode = True
+        if self._hides_passwords(call):
+            reply.fileInfo.ufsPath = shown_uri(reply.fileInfo.ufsPath)
         if creation.write_type.is_through:
             with self._master.view() as context:
                 reply.publishesOnce = features.is_on(context.tx, features.Feature.PUBLICATIONS)

@@ -14,7 +14,9 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.state.inode import Inode
+from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.blocks.frames import varint
+from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
 
 # A status is only valid while the store keeps its inode decoded, which it does for as many.
 CAPACITY = 15_000
@@ -65,6 +67,19 @@ def uncached(context: ReadContext, inode: Inode, path: str, *, exclude_mount_inf
     info = file_info(context, inode, path, exclude_mount_info=exclude_mount_info)
     data: bytes = file_info_message(info).SerializeToString()
     return _ONE_MESSAGE + varint(len(data)) + data
+
+
+def without_password(
+    make: Callable[..., bytes], context: ReadContext, inode: Inode, path: str, **options: bool
+) -> bytes:
+    """Return the status from `make` without the password that the URI of the root or of an older mount may have."""
+    data, uri = make(context, inode, path, **options), context.mounts.mount_of(path).ufs_uri
+    if shown_uri(uri) == uri:
+        return data
+    reply = GetStatusPResponse.FromString(data)
+    reply.fileInfo.ufsPath = shown_uri(reply.fileInfo.ufsPath)
+    reply.fileInfo.ClearField("grant")  # it has the URI, too; without it, the worker asks the master
+    return reply.SerializeToString()
 
 
 def volatile(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:

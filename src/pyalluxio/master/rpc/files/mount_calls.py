@@ -19,8 +19,8 @@ from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.mount import MountRequest
 from pyalluxio.master.ops.unmount import NotPersistedYet
 from pyalluxio.master.rpc.files.call_ids import call_id
-from pyalluxio.master.state.mount_table import MountInfo, split_uri
-from pyalluxio.passwords import without_passwords
+from pyalluxio.master.state.mount_table import MountInfo
+from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -127,10 +127,9 @@ def _mount_request(request: Any, name: str, call: Call, ufs_uri: str, *, remount
     path = paths.parse(request.alluxioPath)
     max_ages.check_options(dict(options.properties))
     # No storage uses a password in its URI, and clients would get it with the status of every file.
-    service = split_uri(ufs_uri)[0]
     return MountRequest(
         path=path,
-        ufs_uri=without_passwords(service) + ufs_uri[len(service) :],
+        ufs_uri=shown_uri(ufs_uri),
         read_only=options.readOnly,
         shared=options.shared,
         properties=dict(options.properties),

@@ -41,6 +41,7 @@ from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.passwords import shown_uri
 from pyalluxio.ufs.key_order import LAST, before_by_name, just_before
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -63,6 +64,13 @@ class ReadCalls:
     _infos: InfoBytes
     _objects: ObjectAttributes
     grants: GrantService | None = None  # in secure mode
+
+    def _hides_passwords(self, call: Call) -> bool:
+        """Return whether a caller can do without the exact URI of a file, since workers replace the one it names."""
+        return self._master.settings.is_secure and not call.identity.is_node
+
+    def _shown(self, make: MakeInfo, call: Call) -> MakeInfo:
+        return partial(info_bytes.without_password, make) if self._hides_passwords(call) else make
 
     # --- one path --------------------------------------------------------------------------------------------------
 
@@ -136,7 +144,7 @@ class ReadCalls:
         make: MakeInfo = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
         if self.grants is not None and (opens or options.HasField("willRead")):
             make = partial(self.grants.granted_info, make, call.user)
-        with self._master.view(call.user, make) as context:
+        with self._master.view(call.user, self._shown(make, call)) as context:
             if if_young is None:
                 ages, _ = self._metadata.revalidation.ages_at(context, path, _wanted(options))
             elif (young := self._metadata.use_status(context, path, if_young)) is None:
@@ -280,7 +288,7 @@ class ReadCalls:
         is_volatile = self._is_volatile(wanted, request.options)
         make: MakeInfo = info_bytes.volatile if is_volatile else self._infos.make
         while True:
-            with self._master.view(call.user, make) as context:
+            with self._master.view(call.user, self._shown(make, call)) as context:
                 page = list_status.page(
                     context, wanted, cursor, SHARED_PAGE_INFOS if is_server_shared() else list_status.PAGE_INFOS
                 )
@@ -313,6 +321,8 @@ class ReadCalls:
         is_volatile, budget = self._is_volatile(wanted, request.options.options), LoopBudget(list_status.PAGE_INFOS)
         for info in found.infos:
             await budget.spend(info.path)
+            if self._hides_passwords(call):
+                info.ufs_path = shown_uri(info.ufs_path)
             reply.fileInfos.append(file_info_message(info))
             if is_volatile:
                 reply.fileInfos[-1].isVolatile = True
