@@ -227,6 +227,7 @@ def add_directory(
         modified = now if result.last_modified_ms is None else result.last_modified_ms
         xattr = {**xattr, **(result.xattr or {})}
     acl, default_acl = new_permissions.inherited(parent, owner, group, mode, unmasked_mode), parent.default_acl
+    ttl_ms = NO_TTL if paths.is_temporary(request.path) else request.ttl_ms  # that one cleans up after a dead writer
     inode_id = context.ids.directory(context.tx, context.emit)
     context.emit(
         InodeDirectoryEntry(
@@ -239,7 +240,7 @@ def add_directory(
             last_modification_time_ms=modified,
             mount_point=False,
             direct_children_loaded=False,
-            ttl=request.ttl_ms,
+            ttl=ttl_ms,
             ttl_action=request.ttl_action,
             last_access_time_ms=now,
             acl=acls.to_entry(acl),
@@ -250,7 +251,7 @@ def add_directory(
             operation_id=operation_id,
         )
     )
-    if request.ttl_ms != NO_TTL:
+    if ttl_ms != NO_TTL:
         ttl_rights.record_setter(context, inode_id, request.ttl_action)
     if result is not None and result.fingerprint:
         context.emit(UpdateInodeEntry(id=inode_id, ufs_fingerprint=result.fingerprint))

@@ -235,3 +235,11 @@ async def test_only_a_file_in_a_folder_waits_for_a_look_at_its_path(is_bucket: b
             answered.set()
         await put.end(cluster, **await publish(cluster, put.info))
         await until(lambda: len(cluster.master.file_system.locks) == 0)
+
+
+async def test_the_new_folders_of_a_hidden_file_do_not_expire() -> None:
+    """They got the TTL that cleans up after a dead writer, and were deleted with all their files."""
+    async with Disk().master() as cluster:
+        hidden = await cluster.create("/a/b/f", hiddenUntilComplete=True)
+        assert hidden.ttl > 0
+        assert [(await cluster.status(path)).ttl for path in ("/a", "/a/b")] == [-1, -1]
