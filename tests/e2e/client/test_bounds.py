@@ -261,5 +261,6 @@ def test_more_paused_readers_than_chunks_in_the_pool_keep_their_streams(served: 
         for start, end in ((0, 2 * MB), (2 * MB, 4 * MB)):
             assert all(file.read(end - start) == content[start:end] for file in files)
         assert all(file.read() == content[4 * MB :] for file in files)
-    wait_until(lambda: metric(served.worker, READ_CALLS) >= calls_before + count)
-    assert metric(served.worker, READ_CALLS) == calls_before + count
+    # The first read of a large file has a request of its own, since it may be for the header alone.
+    wait_until(lambda: metric(served.worker, READ_CALLS) >= calls_before + 2 * count)
+    assert metric(served.worker, READ_CALLS) == calls_before + 2 * count
