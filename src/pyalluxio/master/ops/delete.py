@@ -15,6 +15,7 @@ from collections.abc import Callable, Generator, Iterable, Mapping, Set
 from typing import NamedTuple
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import (
@@ -28,6 +29,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.journal.entries import (
     LOST,
+    TO_BE_PERSISTED,
     DeleteBlockEntry,
     DeleteFileEntry,
     DeleteMountPointEntry,
@@ -49,12 +51,13 @@ from pyalluxio.master.ops.ufs_steps import (
     UfsResults,
     UfsStep,
 )
+from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import ttl
 from pyalluxio.master.state.effects import DeleteGivenUp
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
-from pyalluxio.master.state.tx import BLOCKS, MOUNTS, SYNC_POINTS
+from pyalluxio.master.state.tx import BLOCKS, MOUNTS, PUBLICATIONS, SYNC_POINTS
 
 PLAN_INODES = 128  # at most 5 ms of work, with a permission check for each
 FAILURES_SHOWN_MAX = 20
@@ -440,6 +443,10 @@ def remove_inode(context: OpContext, inode: Inode, path: str, operation_id: Oper
             operation_id=operation_id,
         )
     )
+    if inode.persistence_state == TO_BE_PERSISTED:  # its object may still arrive, and has its last permissions
+        for _, entry in list(context.tx.scan(PUBLICATIONS, (inode.id, 0), (inode.id + 1, 0))):
+            if entry.acl not in (None, acl := acls.to_entry(inode.acl)):
+                context.emit(replace(entry, acl=acl))
     if inode.pinned:
         context.pins.note(context.tx, inode.id)  # so that a file which replaces it is not counted beside it
     for block_id in inode.block_ids:

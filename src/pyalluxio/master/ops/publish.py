@@ -12,6 +12,7 @@ from pyalluxio.errors import FailedPrecondition, FileDoesNotExist, InvalidPath
 from pyalluxio.journal.entries import (
     PERSISTED,
     TO_BE_PERSISTED,
+    AccessControlList,
     PublicationClosedEntry,
     PublicationEntry,
     UpdateInodeEntry,
@@ -146,7 +147,13 @@ def holder_of(context: ReadContext, entry: PublicationEntry, fingerprint: str) -
 
 def is_private(context: ReadContext, entry: PublicationEntry) -> bool:
     """Return whether the object of a publication is closed to the caller."""
-    return entry.acl is not None and checks.is_closed(context, acls.from_entry(entry.acl))
+    acl = _acl_of(context, entry)
+    return acl is not None and checks.is_closed(context, acls.from_entry(acl))
+
+
+def _acl_of(context: ReadContext, entry: PublicationEntry) -> AccessControlList | None:
+    """Return the permissions of a publication's object; `remove_inode` journals those that changed after the grant."""
+    return (context.tx.get(PUBLICATIONS, (entry.file_id, entry.number)) or entry).acl
 
 
 def adopt(
@@ -171,5 +178,5 @@ def adopt(
     if old is not None:
         sync_metadata.inherit_permissions(context, new, old, found, options)
     is_inherited = entry.keeps_acl and old is not None and old.id in (entry.file_id, entry.replaced_id)
-    acl, strategy = None if is_inherited else entry.acl, XAttrStrategy.UNION_REPLACE
+    acl, strategy = None if is_inherited else _acl_of(context, entry), XAttrStrategy.UNION_REPLACE
     context.emit(UpdateInodeEntry(id=new.id, acl=acl, xattr=entry.xattr, xattr_update_strategy=strategy))

@@ -370,15 +370,19 @@ async def test_a_ttl_of_an_earlier_version_drops_all_that_comes_back_the_same(si
 @only_secure
 @pytest.mark.parametrize("mode", [0o600, 0o644])
 @pytest.mark.parametrize("is_settled", [True, False])
-async def test_a_late_private_object_does_not_stay_behind_another_file(site: Site, mode: int, is_settled: bool) -> None:
+@pytest.mark.parametrize("is_chmod_late", [True, False])
+async def test_a_late_private_object_does_not_stay_behind_another_file(
+    site: Site, mode: int, is_settled: bool, is_chmod_late: bool
+) -> None:
     cluster, published = site.cluster, site.cluster.master.file_system.published
     await cluster.cached_file("/b/f", [await cluster.worker()], persist_wait_ms=0, user="ann")
-    await site.ann.set_attribute("/b/f", mode=mode)
+    await site.ann.set_attribute("/b/f", mode=0o644 if is_chmod_late else mode)
     file = await cluster.status("/b/f")
     attempt = dict[str, Any](mount_id=file.mountId, fileId=file.fileId, number=1, isPersisted=True)
     await step(cluster, BEGIN, file.ufsPath, length=5, contentHash="a" * 32, **attempt)
     await step(cluster, END, file.ufsPath, **attempt)
     await settle()
+    await site.ann.set_attribute("/b/f", mode=mode)
     await site.eve.write_empty("/b/f", "ASYNC_THROUGH", overwrite=True, mode=0o644)
     site.bucket.store("f")
     site.bucket.objects["f"] = Stored("f", 5, 1000, "a" * 32)
