@@ -14,7 +14,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from pyalluxio import path as paths
-from pyalluxio.errors import InvalidPath
+from pyalluxio.errors import InvalidPath, Unavailable
 from pyalluxio.journal.entries import PERSISTED, RenameEntry, UpdateInodeEntry
 from pyalluxio.master.ops import create_path, load_metadata, older_version, persist_done, sync_metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
@@ -121,7 +121,7 @@ def unresolved(context: ReadContext) -> Conflicts:
     for mount_point in context.mounts.mounts:
         try:
             top = lookup(tx, paths.join(mount_point, CONFLICTS_FOLDER)).inode
-        except InvalidPath:
+        except (InvalidPath, Unavailable):
             continue
         for _, folder_id in islice(children(tx, top.id), OWNERS_MAX) if top is not None else ():
             file_count += inode_of(tx, folder_id).child_count

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.errors import InvalidPath, InvariantViolated
+from pyalluxio.errors import InvalidPath, InvariantViolated, Unavailable
 from pyalluxio.ids import ROOT_INODE_ID
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import EDGES, INODES, ReadTx
@@ -55,14 +55,14 @@ def inode_at(tx: ReadTx, path: str) -> Inode | None:
 def lookup(tx: ReadTx, path: str) -> Lookup:
     """Walk a canonical path from the root as far as it exists.
 
-    Raises:  InvalidPath: it leads through a file.
+    Raises:  InvalidPath: it leads through a file.  Unavailable: this master is new, and has no root yet.
     Cost:    two reads for each component.
     """
     names = paths.components(path)
     get = tx.get
     inode = get(INODES, ROOT_INODE_ID)
     if inode is None:
-        raise InvariantViolated("The namespace has no root inode; the journal was not bootstrapped.")
+        raise Unavailable("This master has no namespace yet: wait until it has joined a quorum with a leader.")
     inodes = [inode]
     for name in names:
         if not inode.is_directory:
