@@ -119,6 +119,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         # Before the storage is asked for the path, and before a temporary name shortens it.
         with self._master.view(call.user) as context:
             create_file.check_limits(context, creation, writer.length_bytes)
+            publishes_once = features.is_on(context.tx, features.Feature.PUBLICATIONS)
         await self._metadata.load_before_claim(paths.parent(creation.path))
         await replaced_permissions.load_overwritten(self._master, self._metadata, call.user, creation)
         if creation.write_type.is_through:
@@ -140,8 +141,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if self._hides_passwords(call):
             reply.fileInfo.ufsPath = shown_uri(reply.fileInfo.ufsPath)
         if creation.write_type.is_through:
-            with self._master.view() as context:
-                reply.publishesOnce = features.is_on(context.tx, features.Feature.PUBLICATIONS)
+            reply.publishesOnce = publishes_once
         if writer.if_file_id is not None:
             reply.knowsIfFileId = True
         if not reply.isDeferred:
