@@ -77,7 +77,7 @@ async def _wait(fs: PathCalls, path: str, files: dict[str, int], wait_s: float) 
     except AlluxioError:
         raise
     except TimeoutError:
-        why = (await fs._master.persist_failures()).get(file)
+        why = await fs._master.persist_failure(file)
         because = f" The last attempt failed: {why}" if why else ""
         others_count = len(files) - stored_count - 1
         others = f" {others_count} more below {path} may be waiting." if others_count else ""

@@ -482,6 +482,10 @@ class MasterClient:
         request = pb.GetJobProgressPRequest(jobDescription=pb.JobDescription(type="load", path=path), options=options)
         return str((await self.call(method(FILES, "GetJobProgress"), request)).progressReport)
 
+    async def persist_failure(self, path: str) -> str:
+        """Return why the last attempt to persist a file failed; "" if that is not known."""
+        return (await self.persist_failures()).get(path, "")
+
     async def persist_failures(self) -> dict[str, str]:
         """Return why the last attempts to persist files failed, by path; nothing from official masters."""
         from pyalluxio.wire.gen import job_master_pb2
