@@ -22,7 +22,9 @@ from typing import Any
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
+from pyalluxio import system_calls
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.portable import IS_LINUX
 
 CONNECT_TIMEOUT_S = 5.0
 READ_TIMEOUT_S = 50.0
@@ -156,8 +158,8 @@ def _named_certificates(setting: str, path: str | None) -> list[bytes]:
 @functools.cache
 def _file_with(content: bytes) -> str:
     """Return a path for libraries that read a file for each connection, also after /tmp has been cleaned."""
-    if hasattr(os, "memfd_create"):
-        descriptor = os.memfd_create("authorities")
+    if IS_LINUX:
+        descriptor = system_calls.memfd_create("authorities")
         path = f"/proc/self/fd/{descriptor}"
     else:
         descriptor, path = tempfile.mkstemp(prefix="alluxio-authorities-", suffix=".pem")
