@@ -247,6 +247,28 @@ def test_the_overwrite_of_a_killed_writer_has_its_owner_and_mode(victims: str) -
     Scripted(script).run()
 
 
+def test_a_swap_that_has_lost_against_itself_is_not_refused() -> None:
+    """Its second attempt said that nothing was changed, so the caller appended its bytes a second time."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        async def lose_reply(effect: Callable[[], object]) -> None:
+            effect()
+            raise UfsError("The reply is lost.")
+
+        async def create_slowly(*arguments: Any, **options: Any) -> Any:
+            await asyncio.sleep(5)  # the leader settles the attempt before
+            return await create(*arguments, **options)
+
+        old, create = await cluster.write(admin, "CACHE_THROUGH"), admin.fs.create_file
+        file_id = (await admin.fs.get_status(PATH)).file_id
+        faults = (cluster.bucket, "upload", lose_reply), (admin.fs, "create_file", create_slowly)
+        with changed(*faults), pytest.raises(AlluxioError, match="reply is lost"):
+            await cluster.write(admin, "CACHE_THROUGH", if_file_id=file_id)
+        assert await admin.read_whole(PATH) != old
+
+    Scripted(script, worker_count=2).run()
+
+
 def test_an_unsettled_overwrite_undoes_no_later_chmod() -> None:
     """The file got back the permissions that it had when the write began."""
 

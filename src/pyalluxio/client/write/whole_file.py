@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client.write import placement
-from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, NotFound
+from pyalluxio.errors import Aborted, AlluxioError, AlreadyExists, NotFound
 from pyalluxio.retry import Retry
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ async def write_whole(
     doubts: list[AlluxioError] = []
     try:
         await _write_until_done(fs, file, fill, wanted, doubts)
-    except (AlreadyExists, FileReplaced):
+    except (AlreadyExists, Aborted):  # the master's FileReplaced arrives as Aborted
         if doubts:
             raise doubts[0] from None
         raise
