@@ -83,6 +83,7 @@ def caching_sidecar(host: Host) -> Iterator[Path]:
     """A sidecar whose lookups need no master once they are cached. Outside a full run, it reacts to signals sooner."""
     program = PROGRAM if IS_FULL else shlex.join([sys.executable, "-P", "-c", IMPATIENT])
     with in_pid_namespace(host, "attr_timeout=600,entry_timeout=600,negative_timeout=600", program) as (folder, _):
+        (folder / "connected").write_bytes(b"x")  # a first connection to the only worker does not outlast its pause
         yield folder
 
 
