@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import fcntl
 import itertools
 import logging
@@ -152,6 +153,11 @@ def as_received(data: bytes, *, has_length: bool) -> bytes:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with clusters.running(tmp_path_factory.mktemp("cluster")) as running:
         yield running
+
+
+async def test_a_rename_into_itself_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+    async with await AsyncFileSystem.connect(properties=cluster.client) as fs, mounted(fs, "/own", tmp_path) as kernel:
+        assert await kernel.ask(request(Op.RENAME, ROOT, NUMBER.pack(DIRECTORY), b"d\0g\0")) == errno.EINVAL
 
 
 async def test_every_damaged_request_gets_one_reply(

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 from collections.abc import AsyncIterator
 
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.kernel.refusals import Refused
 
 
 class PathGate:
@@ -35,6 +37,8 @@ class PathGate:
                     # A lookup that was running may have put another node at a name.
                     found = [parent.children[name] for parent, name in names if name in parent.children]
                     new = [node for node in found if node not in claimed]
+                    if any(above in new for parent, _ in names for above in parent.upwards()):
+                        raise Refused(errno.EINVAL)  # a move into or over its own directory would wait for itself
                     claimed += new
                     self._moving += new
                     if not any(above in claimed for node in self._used for above in node.upwards()):
