@@ -92,7 +92,8 @@ async def _write_until_done(
                     raise error from None
             if file.may_be_stored:
                 doubts.append(error)
-            log.warning("Writing %s again, since a worker failed: %s", file.status.path, error)
+            when = "" if avoid else " (after a pause, as the workers may be restarting)"
+            log.warning("Writing %s again, since a worker failed: %s%s", file.status.path, error, when)
             if pause_s and not avoid:
                 await asyncio.sleep(pause_s)
         file = await fs.create_file(file.status.path, **wanted, avoid=avoid)
