@@ -266,7 +266,7 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
     wait_until(lambda: fs.read_bytes("/mapped") == b"new", 60, "the stored change")
 
 
-@pytest.mark.parametrize("release", [pytest.param("", id="this version", marks=pytest.mark.full), "100f9ef8"])
+@pytest.mark.parametrize("release", [pytest.param("", id="this version"), "100f9ef8"])
 def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem, release: str) -> None:
     """In the foreground, where the service manager watches the first process.
 
