@@ -31,6 +31,7 @@ ADDITIONS = {
         "directVersion": 10001,
         "directPort": 10002,
         "directSecret": 10003,
+        "readPort": 10090,
         "rpcPort": 10004,
         "canRenew": 10010,
     },
@@ -97,6 +98,7 @@ ADDITIONS = {
         "activeStreams": 10002,
         "storesAttributes": 10003,
         "cachesPages": 10040,
+        "holdsLeases": 10090,
     },
     "alluxio.grpc.block.BlockHeartbeatPRequest": {
         "reportSession": 10001,

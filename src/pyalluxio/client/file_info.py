@@ -150,6 +150,7 @@ class WorkerInfo(NamedTuple):
 
     stores_attributes  the content type, user metadata and tags of its files reach the bucket; the master takes part
     caches_pages       it keeps the parts of blocks that are read, and needs no request to cache all of them
+    holds_leases       it may answer for paths in place of the leader
     """
 
     worker_id: int
@@ -161,6 +162,7 @@ class WorkerInfo(NamedTuple):
     used_bytes_on_tiers: Mapping[str, int] = _NOTHING
     stores_attributes: bool = False
     caches_pages: bool = False
+    holds_leases: bool = False
 
 
 class MountPoint(NamedTuple):
@@ -215,6 +217,7 @@ def worker_info(message: Any) -> WorkerInfo:
         used_bytes_on_tiers=dict(message.usedBytesOnTiers),
         stores_attributes=message.storesAttributes,
         caches_pages=message.cachesPages,
+        holds_leases=message.holdsLeases,
     )
 
 

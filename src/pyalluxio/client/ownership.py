@@ -16,6 +16,7 @@ Source: weighted rendezvous hashing, Schindelhauer and Schomaker 2005; the mixer
 from __future__ import annotations
 
 import hashlib
+import zlib
 from collections.abc import Sequence
 from functools import lru_cache
 from math import log
@@ -24,6 +25,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import WorkerInfo
 
+# Paths share slots, so that a client can remember their owners: a hit costs the same with a thousand workers.
+PATH_SLOTS = 1 << 14
 _MASK = (1 << 64) - 1
 
 
@@ -44,6 +47,11 @@ def ranked(block_id: int, workers: Sequence[WorkerInfo]) -> list[WorkerInfo]:
 def owner(block_id: int, workers: Sequence[WorkerInfo]) -> WorkerInfo:
     """Return the first of `ranked`; there must be a worker."""
     return workers[0] if len(workers) == 1 else max(workers, key=lambda worker: _score_of(block_id, worker))
+
+
+def slot_of(path: bytes) -> int:
+    """Return the slot of a path in UTF-8. Its `owner` among the workers that hold leases is asked for the path."""
+    return zlib.crc32(path) % PATH_SLOTS
 
 
 def _score_of(block_id: int, worker: WorkerInfo) -> float:

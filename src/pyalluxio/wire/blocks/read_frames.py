@@ -1,0 +1,115 @@
+"""The requests and replies with which Python programs read from a worker. Pure: no I/O.
+
+A *read link* is a TCP connection to the port that a worker offers at a login. Its client sends `PREFACE` and waits for
+the same bytes. Then come the handshake of TLS, if that is on, and a GREETING. A link carries one request at a time, so
+a thread can use it without a lock, and TCP alone paces a long reply.
+
+    request   REQUEST | id of the request, for the log | subject
+    reply     frames, the last one marked: HEAD | text | data
+
+    kind       subject                              reply
+    GREETING   SaslMessage, as on a direct link     empty
+    BLOCK      ReadRequest, whose range is ignored  the range; less of it at the end of the block
+    PATH       a path in UTF-8                      the file's status as text, and the range if that is cached there
+    STOP       none                                 none; ends the reply that is under way, if any, after a whole frame
+
+A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
+from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block.
+
+The data of a frame consists of *runs*: the first has the length that the head names, and the others are spans. The head
+has the checksum that the first run continues, and the one at the end of each run. These are the checksums that a worker
+stores (`checksums.py`), so it sends a file's bytes without reading them. Only the reader verifies them.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Final
+
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes, crc32c
+
+# Neither a frame of a direct call nor HTTP/2 or TLS begins like this. The digit is the version.
+PREFACE: Final = b"\xff\xff\xff\xffrd1\n"
+
+# kind, flags, length of the id, length of the subject, block id or stamp, offset, length
+REQUEST: Final = struct.Struct("<BBHIqqq")
+GREETING, BLOCK, PATH, STOP = range(4)
+SUBJECT_BYTES_MAX: Final = 64 << 10
+
+# The flags of BLOCK.
+CACHED_ONLY: Final = 1  # answer MISS, and neither fetch nor count anything, unless all of the range is cached here
+CHECKED: Final = 2  # the last attempt has failed: verify the bytes before they are sent, and mend them
+# The flags of PATH, which never fetches.
+OPENS: Final = 1  # the caller opens the file; otherwise it only looks at it
+ONLY_WHOLE: Final = 2  # send the range only if it is the whole file
+WITH_STATUS: Final = 4  # even if the range is sent
+WITH_ATTRIBUTES: Final = 8  # answer MISS unless the status has the attributes of the object
+NO_CACHE: Final = 16  # the read type
+KEEPS_ACCESS_TIME: Final = 32
+
+DATA_BYTES_MAX: Final = 1 << 20
+TEXT_BYTES_MAX: Final = 16 << 20
+_SUMS_MAX: Final = DATA_BYTES_MAX // SPAN_BYTES + 2
+# code, marks, length of the text, of the data and of its first run, length of the file, stamp, checksums
+HEAD: Final = struct.Struct(f"<BB2xIIIqq{_SUMS_MAX}I")
+FIRST_SUM: Final = 7  # its place among the fields
+
+# Any other code is a gRPC status, whose text is the error. It ends the reply, and the link can be used again.
+OK: Final = 0
+MISS: Final = 0xFF  # to a PATH also for every doubt and refusal: the leader decides, and has the words for it
+
+# The marks of a frame.
+LAST: Final = 1
+HAS_RANGE: Final = 2  # of the first frame for a PATH: the range follows, even if it is empty
+HAS_REPLICAS: Final = 4  # of the same: other workers have that block, too, and the status is sent as for WITH_STATUS
+
+_UNUSED: Final = (0,) * _SUMS_MAX
+
+
+def request(
+    kind: int,
+    flags: int = 0,
+    number: int = 0,
+    offset: int = 0,
+    length: int = 0,
+    subject: bytes = b"",
+    name: bytes = b"",
+) -> bytes:
+    """Return a request.
+
+    number  the id of a block; for a path the stamp of the status that the caller has, which is not sent again, or 0
+    name    the id of the request
+    """
+    return REQUEST.pack(kind, flags, len(name), len(subject), number, offset, length) + name + subject
+
+
+def head(
+    marks: int,
+    data_bytes: int = 0,
+    first_run_bytes: int = 0,
+    sums: Sequence[int] = (),
+    text: bytes = b"",
+    file_bytes: int = 0,
+    stamp: int = 0,
+) -> bytes:
+    """Return a frame without its data.
+
+    text   a serialized FileInfo, only in the first frame for a path
+    stamp  a hash of that status, also if it is not sent; never 0
+    """
+    unused = _UNUSED[len(sums) :]
+    return HEAD.pack(OK, marks, len(text), data_bytes, first_run_bytes, file_bytes, stamp, *sums, *unused) + text
+
+
+def head_for(data: Bytes, marks: int = 0) -> bytes:
+    """Return the head for bytes that have no stored checksums; at most `DATA_BYTES_MAX`."""
+    view = memoryview(data)
+    sums = [crc32c(view[start : start + SPAN_BYTES]) for start in range(0, len(view), SPAN_BYTES)]
+    return head(marks, len(view), min(len(view), SPAN_BYTES), (0, *sums))
+
+
+def refusal(code: int, text: str = "") -> bytes:
+    """Return the frame that ends a reply with an error, or with MISS."""
+    encoded = text.encode(errors="replace")
+    return HEAD.pack(code, LAST, len(encoded), 0, 0, 0, 0, *_UNUSED) + encoded
