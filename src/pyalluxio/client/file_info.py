@@ -139,6 +139,11 @@ class FileInfo(NamedTuple):
         """Whether there is more than the mode bits say: named users or groups, a mask, or a default list."""
         return bool(self.default_acl) or any(entry.name or entry.kind == "mask" for entry in self.acl)
 
+    @property
+    def is_readable_by_all(self) -> bool:
+        """Whether every user who reaches the path may read it."""
+        return self.mode & 0o444 == 0o444 and not self.has_extended_acl
+
     def is_readable_by(self, user: str) -> bool:
         """Return whether the mode alone shows that a user may read it; otherwise a group or an ACL may allow it."""
         needed = 0o400 if self.owner == user else 0o044

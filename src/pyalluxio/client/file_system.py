@@ -132,7 +132,6 @@ class AsyncFileSystem(PathCalls):
 
     async def close(self) -> None:
         """Close all connections. Reads and writes of open files fail."""
-        self.quick.close()
         await self.prefetcher.close()
         if "jobs" in vars(self):
             await self.jobs.close()

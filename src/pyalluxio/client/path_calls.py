@@ -21,7 +21,6 @@ from pyalluxio.client import options
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
-from pyalluxio.client.read.listed_files import QuickOpen, may_be_read_by_all
 from pyalluxio.client.read.prefetching import Prefetcher
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import (
@@ -101,7 +100,6 @@ class PathCalls:
         self._lookups = context.lookups
         self.configuration = configuration
         self._own_authorities: set[str] = set()
-        self.quick = QuickOpen(context)
         self.prefetcher = Prefetcher(context, configuration)
         self._awaited_cold_count = 0
 
@@ -210,11 +208,8 @@ class PathCalls:
             wanted.confirmsAbsence = True
         if will_read:
             wanted.willRead = self._context.reads_at_owners(path)
-        asked = self.quick.asks_for(path)
         async with self._naming_files_on_the_way(path):
-            status = await self._lookups.get_status(path, wanted)
-        self.quick.learn(status, asked)
-        return status
+            return await self._lookups.get_status(path, wanted)
 
     async def get_object_status(
         self, path: StrPath, *, with_tags: bool = False, will_read: bool = False, is_read_whole: bool = False
@@ -280,16 +275,13 @@ class PathCalls:
             exclude_mount_info=exclude_mount_info,
             sync_interval_ms=sync_interval_ms,
         )
-        listing, is_continued = self.quick.listing(path, recursive=recursive), False
+        is_continued = False
         async with self._naming_files_on_the_way(path):
             async for page in self._lookups.list_status(path, wanted, unanswered):
-                listing.add(page)
                 selected = page if only is None else list(filter(only, page))
                 self.prefetcher.listed(selected, is_continued=is_continued)
                 is_continued = True
                 yield selected
-        if not exclude_mount_info:
-            listing.end()
 
     async def list_status(self, path: StrPath, **wanted: Any) -> list[FileInfo]:
         """Return what `iterate_status` yields."""
@@ -620,10 +612,10 @@ class PathCalls:
         read_type:  CACHE (default), CACHE_PROMOTE, NO_CACHE: whether workers cache what they fetch.
         status:     the file's status, if the caller has it. The master is then asked only for the read permission,
                     and not even for that if all users have it or with `is_checked`.
-        began_s:    when the caller's own call began, from `quick.long_call`.
+        began_s:    has no effect; versions before 0.4 took it.
         Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.  PermissionDenied.
         """
-        opened = await self._open(path, read_type, began_s, status, is_checked=is_checked)
+        opened = await self._open(path, read_type, status, is_checked=is_checked)
         assert not isinstance(opened, bytes), "only with `is_whole`"
         return opened
 
@@ -631,7 +623,6 @@ class PathCalls:
         self,
         path: StrPath,
         read_type: str | None,
-        began_s: float | None,
         status: FileInfo | None = None,
         *,
         is_checked: bool = False,
@@ -644,14 +635,10 @@ class PathCalls:
         kind = self._defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
         prefetched = self.prefetcher.opening(path, kind)
         if status is None:
-            found = self.quick.open(path, kind, began_s)
-            if found is not None:
-                return found
             settings = self._context.settings_at(path)
             wanted = options.get_status(
                 settings.defaults, for_reading=True, update_timestamps=settings.update_access_time
             )
-            was_listed, asked = self.quick.was_listed(path), self.quick.asks_for(path)
             wanted.willRead, wanted.readsWhole = self._context.reads_at_owners(path), is_whole
             async with self._naming_files_on_the_way(path):
                 if is_whole and prefetched is None and self._lookups is self._master:
@@ -664,10 +651,7 @@ class PathCalls:
                         return content
                     wanted.takesContent = False
                 status = status or await self._lookups.get_status(path, wanted)
-            if was_listed:  # or the next open would return an older version than this one
-                self.quick.learn(status, asked)
-            self.quick.opened(path, began_s)
-        elif not (is_checked or status.is_directory or may_be_read_by_all(status)):
+        elif not (is_checked or status.is_directory or status.is_readable_by_all):
             await self.check_access(status.path, "r--")
         check_readable(status)
         return self.prefetcher.reader(status, kind, prefetched)
@@ -778,7 +762,7 @@ class PathCalls:
 
     async def read_bytes(self, path: StrPath, *, read_type: str | None = None, began_s: float | None = None) -> bytes:
         """Return a whole file; the options are those of `open_file`."""
-        opened = await self._open(path, read_type, began_s, is_whole=True)
+        opened = await self._open(path, read_type, is_whole=True)
         if isinstance(opened, bytes):
             return opened
         async with opened as file:

@@ -23,8 +23,6 @@ from pyalluxio.portable import at_fork
 from pyalluxio.wire.client import channel, grpc_after_fork
 
 CLOSE_TIMEOUT_S = 5.0
-# Tables are listed and then opened file by file, each after a look whether it is there.
-LISTED_FOR_S = 5.0
 
 _ALL: WeakSet[Clients] = WeakSet()
 _CLOSING: set[concurrent.futures.Future[None]] = set()
@@ -66,7 +64,6 @@ async def _owning_client(
 ) -> AsyncGenerator[AsyncFileSystem, None]:
     process_id = os.getpid()
     client = await AsyncFileSystem.connect(target, properties=properties)
-    client.quick.enable(LISTED_FOR_S)
     if parent is not None:  # a data loader lists the files, and its children read them
         client.prefetcher.order.inherit(parent.prefetcher.order)
     try:

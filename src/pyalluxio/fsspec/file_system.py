@@ -208,15 +208,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             return False
 
     async def _isfile(self, path: str) -> bool:
-        return self._was_listed(path) or await self._type(path, confirm_absence=True) == "file"
-
-    def isfile(self, path: str) -> bool:
-        """Return whether a path is a file; PyArrow asks for each one that it has listed before it opens it."""
-        return self._was_listed(path) or self.run(self._isfile, path)
-
-    def _was_listed(self, path: str) -> bool:
-        client = self._clients.connected(self.loop)
-        return client is not None and client.quick.was_listed(self._strip_protocol(path))
+        return await self._type(path, confirm_absence=True) == "file"
 
     async def _ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
         found = [one async for one in self._entries(self._strip_protocol(path))]
@@ -496,16 +488,12 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return AsyncAlluxioFile(self, path, mode, await self.open_writer(path, **options))
 
     async def _cat(self, path: Any, recursive: bool = False, *args: Any, **options: Any) -> Any:
-        with (await self.client()).quick.long_call() as began_s, batched(path, recursive):
-            return await super()._cat(path, recursive, *args, began_s=began_s, **options)
-
-    async def _get(self, rpath: Any, lpath: Any, *args: Any, **options: Any) -> Any:
-        with (await self.client()).quick.long_call() as began_s:
-            return await super()._get(rpath, lpath, *args, began_s=began_s, **options)
+        with batched(path, recursive):
+            return await super()._cat(path, recursive, *args, **options)
 
     async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
         async def read() -> bytes:
-            if not start and end is None and options.keys() <= {"read_type", "began_s"}:
+            if not start and end is None and options.keys() <= {"read_type"}:
                 return await (await self.client()).read_bytes(self._strip_protocol(path), **options)
             async with await self.open_reader(self._strip_protocol(path), **options) as file:
                 return await _range(file, start, end, is_alone=True)
@@ -565,8 +553,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
                 for number, data in zip(numbers, await asyncio.gather(*works, return_exceptions=True), strict=True):
                     out[number] = data
 
-        with (await self.client()).quick.long_call() as options["began_s"]:
-            results = await self._batch([read(*one) for one in of_file.items()], batch_size, return_exceptions=True)
+        results = await self._batch([read(*one) for one in of_file.items()], batch_size, return_exceptions=True)
         for numbers, result in zip(of_file.values(), results, strict=True):
             if isinstance(result, BaseException):
                 for number in numbers:

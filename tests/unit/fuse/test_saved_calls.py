@@ -10,7 +10,6 @@ import pytest
 
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, WorkerAddress
 from pyalluxio.client.masters.master_client import OwnChanges
-from pyalluxio.client.read.listed_files import ListedFiles
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.fuse.inodes import kept_statuses, lookups_ahead
 from pyalluxio.fuse.inodes.attributes import Attributes
@@ -77,11 +76,11 @@ def costs(directory: Node, names: Iterable[str], step_s: float = 0.0) -> tuple[i
     for number, name in enumerate(names):
         now_s, run = 1 + number * step_s, ahead.follow(directory, name)
         if run is not None and (status := ahead.answer(run, directory, now_s)) is not None:
-            assert status.name == name and now_s - run.asked.at_s < 1.0
+            assert status.name == name and now_s - run.asked[0] < 1.0
             continue
         calls += 1
         if run is not None and (count := ahead.entries_to_request(run)):
-            run.take_page([status_of(each) for each in NAMES[int(name) + 1 :][:count]], ListedFiles.moment(now_s))
+            run.take_page([status_of(each) for each in NAMES[int(name) + 1 :][:count]], (now_s, OwnChanges.latest))
             calls, entries = calls + 1, entries + count
     return calls, entries
 

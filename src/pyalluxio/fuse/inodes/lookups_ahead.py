@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from pyalluxio.client.file_info import FileInfo
-from pyalluxio.client.read.listed_files import ListedFiles, Moment
+from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.fuse.inodes.nodes import Node
 
 RUN_MIN = 8
@@ -35,11 +35,11 @@ class Run:
     def __init__(self) -> None:
         self.last_name = ""
         self.length = 0
-        self.asked = Moment(0.0, 0)
+        self.asked = 0.0, 0  # when the page was requested, and the latest change of this process then
         self.page: dict[str, FileInfo] = {}
         self.page_entries = self.used_entries = 0
 
-    def take_page(self, page: list[FileInfo], asked: Moment) -> None:
+    def take_page(self, page: list[FileInfo], asked: tuple[float, int]) -> None:
         """Replace the page."""
         self.page = {status.name: status for status in page}
         self.asked, self.page_entries, self.used_entries = asked, len(page), 0
@@ -70,11 +70,7 @@ class LookupsAhead:
     def answer(self, run: Run, directory: Node, now_s: float) -> FileInfo | None:
         """Return the status for the latest lookup of a run, if its page has one that may be used."""
         asked_s, change = run.asked
-        if (
-            now_s - asked_s >= self._age_s
-            or directory.changed_s > asked_s
-            or ListedFiles.moment(now_s).change != change
-        ):
+        if now_s - asked_s >= self._age_s or directory.changed_s > asked_s or OwnChanges.latest != change:
             return None
         status = run.page.pop(run.last_name, None)
         if status is None or status.is_volatile:

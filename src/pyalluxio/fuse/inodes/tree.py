@@ -13,7 +13,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
-from pyalluxio.client.read.listed_files import ListedFiles
+from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import Attributes
@@ -111,7 +111,7 @@ class Tree:
         run = None if is_forced else self._ahead.follow(parent, name)
         listed = None if run is None else self._ahead.answer(run, parent, asked_s)
         if run is not None and listed is not None and not is_unclear(listed):
-            return self._learn(parent, name, listed, run.asked.at_s)
+            return self._learn(parent, name, listed, run.asked[0])
         will_read = self._expected_reads > 0
         status = await self.status(self.path_in(parent, name), confirm_absence=confirm_absence, will_read=will_read)
         if status is not None and is_cold(status):
@@ -129,7 +129,7 @@ class Tree:
     async def _read_ahead(self, run: Run, parent: Node, name: str) -> None:
         if not (count := self._ahead.entries_to_request(run)):
             return
-        asked, path = ListedFiles.moment(monotonic()), self.nodes.path(parent)
+        asked, path = (monotonic(), OwnChanges.latest), self.nodes.path(parent)
         try:
             page, _, _ = await self.fs.list_status_partial(path, batch_size=count, start_after=name)
         except AlluxioError:  # each lookup reports its own error
