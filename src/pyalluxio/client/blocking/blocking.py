@@ -323,10 +323,8 @@ class FileSystem:
     def _move_window(self, entered: list[StrPath], left: list[StrPath]) -> None:
         from pyalluxio.client.read.announcements import move_window
 
-        async def move(core: AsyncFileSystem) -> None:
-            move_window(core.prefetcher, core._path_to_read, entered, left)
-
-        self._session.post(move(self._core))
+        core = self._core
+        move_window(core.prefetcher, core._path_to_read, entered, left)
 
     def write_many(
         self, files: Mapping[Any, Any] | Iterable[tuple[StrPath, Any]], *, parallel: int = 64, **wanted: Any

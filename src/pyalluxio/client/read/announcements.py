@@ -10,12 +10,11 @@ import asyncio
 import contextlib
 import logging
 import os
-import queue
 import sys
 import threading
 from collections import OrderedDict, deque
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, Iterator, Sized
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from pyalluxio.client.options import READ_TYPES, one_of
@@ -77,6 +76,7 @@ class Announcement:
         self._has_room.set()
         self._early_opens: OrderedDict[str, None] = OrderedDict()  # the reader may be faster than the iterator
         self._is_exhausted = False
+        prefetcher.catch_up()
         if len(prefetcher.followers) >= ANNOUNCEMENTS_MAX:
             prefetcher.followers[0].end()
         prefetcher.followers.append(self)
@@ -103,6 +103,17 @@ class Announcement:
             self._window.clear()
             self._numbers.clear()
 
+    def is_due_at(self, path: str, open_count: int) -> bool:
+        """Return whether the window moves or ends with this open, the last of so many new ones; from any thread."""
+        if self._is_exhausted:
+            return open_count >= len(self._window)
+        numbers = tuple(self._numbers.get(path, ()))
+        return bool(numbers) and self._is_worth_moving(numbers[min(open_count, len(numbers)) - 1] + 1)
+
+    def _is_worth_moving(self, reached_count: int) -> bool:
+        """Return whether a quarter of the window is free, so that several files share a call."""
+        return reached_count + self._ahead - self._taken_count >= max(1, self._ahead // 4)
+
     def opened(self, path: str) -> None:
         """Move the window, if this client opens a file in it."""
         if path in self._numbers:
@@ -127,13 +138,14 @@ class Announcement:
             self._leave_window(skipped)
             if skipped not in self._numbers:
                 self._prefetcher.give_up([skipped])
-        # A quarter of the window at a time, so that several files share a call.
-        if self._reached_count + self._ahead - self._taken_count >= max(1, self._ahead // 4):
+        if self._is_worth_moving(self._reached_count):
             self._has_room.set()
         if self._is_exhausted and not self._window:
             self.end()
 
     async def _take_all(self, paths: Iterable[StrPath] | AsyncIterable[StrPath]) -> None:
+        if isinstance(paths, _Blocking):
+            paths = _from_thread(iter(paths), lambda: self._reached_count + self._ahead - self._taken_count)
         try:
             if isinstance(paths, AsyncIterable):
                 async for path in paths:
@@ -147,6 +159,7 @@ class Announcement:
             if isinstance(paths, AsyncGenerator):
                 await paths.aclose()
         self._is_exhausted = True
+        self._prefetcher.catch_up()
         if not self._window:
             self.end()
 
@@ -161,58 +174,61 @@ class Announcement:
                 self._window[number] = path
                 self._numbers.setdefault(path, deque()).append(number)
                 self._prefetcher.want(path, self._read_type)
+        self._prefetcher.catch_up()
         if self._taken_count >= self._reached_count + self._ahead:
             self._has_room.clear()
             self._early_opens.clear()
             await self._has_room.wait()
 
 
-def off_the_loop(paths: Iterable[T]) -> Iterable[T] | AsyncIterable[T]:
+class _Blocking(chain[T]):
+    """An iterator that must not run on the event loop."""
+
+
+def off_the_loop(paths: Iterable[T]) -> Iterable[T]:
     """Return the paths of a synchronous program, whose generator may block, or use the file system itself."""
     check_order(paths, 1)
-    return tuple(paths) if isinstance(paths, list | tuple) else _from_thread(iter(paths))
+    return tuple(paths) if isinstance(paths, list | tuple) else _Blocking(iter(paths))
 
 
-async def _from_thread(items: Iterator[T]) -> AsyncGenerator[T, None]:
-    """Yield items, each taken when it is needed, by a thread that does not keep the program from ending."""
-    loop = asyncio.get_running_loop()
-    requests: queue.SimpleQueue[asyncio.Future[list[T] | Exception] | None] = queue.SimpleQueue()
-
-    def reply(request: asyncio.Future[list[T] | Exception], result: list[T] | Exception) -> None:
-        if not request.cancelled():
-            request.set_result(result)
+async def _from_thread(items: Iterator[T], room: Callable[[], int]) -> AsyncGenerator[T, None]:
+    """Yield items, taken as there is `room` for them, by a thread that does not keep the program from ending."""
+    loop, is_ended = asyncio.get_running_loop(), False
+    requests, results = threading.Semaphore(0), asyncio.Queue[list[T] | Exception]()
 
     def serve() -> None:
-        while (request := requests.get()) is not None:
+        while requests.acquire() and not is_ended:
             result: list[T] | Exception
             try:
                 result = list(islice(items, 1))
             except Exception as error:
                 result = error
             with contextlib.suppress(RuntimeError):  # the loop has ended
-                loop.call_soon_threadsafe(reply, request, result)
+                loop.call_soon_threadsafe(results.put_nowait, result)
+            if isinstance(result, Exception) or not result:
+                return
 
     threading.Thread(target=serve, name="pyalluxio-prefetch", daemon=True).start()
     try:
         while True:
-            requests.put(request := loop.create_future())
-            result = await request
-            if isinstance(result, Exception):
-                raise result
-            if not result:
-                return
-            yield result[0]
+            requests.release(count := max(1, room()))
+            for _ in range(count):
+                result = await results.get()
+                if isinstance(result, Exception):
+                    raise result
+                if not result:
+                    return
+                yield result[0]
     finally:
-        requests.put(None)
+        is_ended = True
+        requests.release()
 
 
 def move_window(
     prefetcher: Prefetcher, parse: Callable[[StrPath], str], entered: list[StrPath], left: list[StrPath]
 ) -> None:
-    """Follow the window of a `PrefetchingSampler`, on the client's event loop."""
-    for path in valid_paths(entered, parse):
-        prefetcher.want(path, None)
-    prefetcher.hand_out(valid_paths(left, parse))
+    """Follow the window of a `PrefetchingSampler`, from any thread."""
+    prefetcher.move_window(list(valid_paths(entered, parse)), list(valid_paths(left, parse)))
 
 
 class PrefetchingSampler(Generic[T]):

@@ -10,6 +10,7 @@ Rule 2: only a file that was read from start to end, and came from a distant sto
         cached files pay for nothing, and readers of headers or columns cause no fetch.
 Rule 3: a file keeps its share of the budget until it is opened or given up. So wrong guesses stop further ones.
 Rule 4: nothing here fails. If a file cannot be fetched ahead, its read will say why.
+Rule 5: a program's own threads only queue what they do. They wake the event loop when that has something to send.
 """
 
 from __future__ import annotations
@@ -18,9 +19,10 @@ import asyncio
 import logging
 from bisect import bisect_left
 from collections import OrderedDict, deque
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
+from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client import options
 from pyalluxio.client.read import block_batches
@@ -38,6 +40,7 @@ from pyalluxio.wire.blocks.small_blocks import (
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
+    from pyalluxio.client.read.announcements import Announcement
     from pyalluxio.client.read.block_reader import ReadRange
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.conf import Configuration
@@ -55,13 +58,7 @@ LOOKUPS_MAX = 32
 PAGE_FILES = 1000
 HANDED_OUT_MAX = 4096
 HINT_TIMEOUT_S = 10.0
-
-
-class Follower(Protocol):
-    """An announcement that advances as files are opened."""
-
-    def opened(self, path: str) -> None: ...
-    def end(self) -> None: ...
+EVENTS_MAX = 256
 
 
 class WantedFile:
@@ -81,14 +78,17 @@ class WantedFile:
 
 
 class Prefetcher:
-    """What one client fetches ahead; belongs to its event loop."""
+    """What one client fetches ahead; belongs to its event loop, except where a method says otherwise."""
 
     def __init__(self, context: Context, configuration: Configuration) -> None:
         self._context = context
         self._configuration = configuration
+        self._loop = asyncio.get_running_loop()
+        self._events: deque[tuple[Callable[[str], object], str]] = deque()  # each a handler and a path; see rule 5
+        self._is_waking = False
         self.order = ReadOrder()
         self._whole_reads = WholeReads()
-        self.followers: list[Follower] = []
+        self.followers: list[Announcement] = []
         # The S3 endpoint needs the attributes of each object, which cost the master a request of their own.
         self.wants_object_attributes = False
         self._files: dict[str, WantedFile] = {}
@@ -134,21 +134,44 @@ class Prefetcher:
         self.order.add_listing([one.path for one in page if not one.is_directory], is_continued=is_continued)
 
     def opening(self, path: str, read_type: str) -> WantedFile | None:
-        """Take note that an open begins, and return the file if it was wanted; `reader` takes that."""
+        """Take note that an open begins, from any thread. Return the file if it was wanted; `reader` takes that."""
         self._open_count += 1
         if _is_evidence(read_type):
             self.order.add_open(path)
-        if not (self._files or self._handed_out or self.followers):
+        if not (self._files or self._handed_out or self.followers or self._events):
             return None
+        file = self._files.get(path) or self._handed_out.get(path)
+        self._events.append((self._opened, path))
+        self._wake(is_due=any(follower.is_due_at(path, len(self._events)) for follower in self.followers))
+        return file
+
+    def move_window(self, entered: list[str], left: list[str]) -> None:
+        """Follow a sampler, from any thread. The files that have `left` are being read, perhaps by other processes."""
+        self._events.extend([(self.want, path) for path in entered] + [(self._hand_out, path) for path in left])
+        self._wake(is_due=bool(entered))
+
+    def _wake(self, *, is_due: bool) -> None:
+        if (is_due or self._over_budget or len(self._events) >= EVENTS_MAX) and not self._is_waking:
+            self._is_waking = True
+            with suppress(RuntimeError):  # the loop has ended
+                self._loop.call_soon_threadsafe(self.catch_up)
+
+    def catch_up(self) -> None:
+        """Handle what the program has done meanwhile; every decision begins with this."""
+        self._is_waking = False
+        while self._events:
+            handle, path = self._events.popleft()
+            handle(path)
+
+    def _opened(self, path: str) -> None:
         file = self._release(path) or self._handed_out.pop(path, None)
         if file is not None and file.evidence_min and file.workers:
             self.order.guessed_right()
         for follower in list(self.followers):
             follower.opened(path)
-        return file
 
     def reader(self, status: FileInfo, read_type: str, file: WantedFile | None) -> AsyncFileReader:
-        """Return the reader of a file, which goes to the workers that have fetched it ahead."""
+        """Return the reader of a file, which goes to the workers that have fetched it ahead; from any thread."""
         from pyalluxio.client.read.file_reader import AsyncFileReader
 
         workers = file.workers if file is not None else {}
@@ -182,6 +205,7 @@ class Prefetcher:
 
     def _guess(self) -> None:
         """Want the next files, if a reader that has just got a whole file from the under storage is predictable."""
+        self.catch_up()
         now_s = self._context.clock()
         self._give_up_old(now_s)
         if not self._is_possible():
@@ -238,7 +262,7 @@ class Prefetcher:
 
     # --- wanted files -------------------------------------------------------------------------------------------------
 
-    def want(self, path: str, read_type: str | None) -> WantedFile | None:
+    def want(self, path: str, read_type: str | None = None) -> WantedFile | None:
         """Have a file fetched when the budget allows it; return None if that is not possible, or already under way."""
         self._give_up_old(self._context.clock())
         if path in self._files or not self._is_possible():
@@ -256,14 +280,12 @@ class Prefetcher:
         for path in paths:
             self._release(path)
 
-    def hand_out(self, paths: Iterable[str]) -> None:
-        """Take note that files are being read now, perhaps by other processes."""
-        for path in paths:
-            file = self._release(path)
-            if file is not None and file.workers:
-                self._handed_out[path] = file
-                if len(self._handed_out) > HANDED_OUT_MAX:
-                    self._handed_out.popitem(last=False)
+    def _hand_out(self, path: str) -> None:
+        file = self._release(path)
+        if file is not None and file.workers:
+            self._handed_out[path] = file
+            if len(self._handed_out) > HANDED_OUT_MAX:
+                self._handed_out.popitem(last=False)
 
     def _release(self, path: str) -> WantedFile | None:
         file = self._files.pop(path, None)
@@ -281,6 +303,9 @@ class Prefetcher:
     async def _look_up(self, file: WantedFile) -> None:
         async with self._lookups:
             file.queued = None
+            self.catch_up()
+            if self._files.get(file.path) is not file:
+                return
             try:
                 file.cold_blocks = await self._cold_blocks(file)
             except AlluxioError as error:
@@ -317,6 +342,7 @@ class Prefetcher:
             asyncio.get_running_loop().call_soon(self._send)
 
     def _send(self) -> None:
+        self.catch_up()
         now_s = self._context.clock()
         self._give_up_old(now_s)
         self._is_sending_due = False
