@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from datetime import UTC, datetime
 from typing import Any
@@ -37,21 +38,35 @@ CHUNKS = [
 ]
 
 
+class _Sender(asyncio.Transport):
+    """A connection on which the next piece of a body arrives whenever its exchange waits."""
+
+    exchange: Exchange
+    certificate = None
+    is_write_paused = False
+
+    def __init__(self, body: bytes, sizes: Any) -> None:
+        self.transport = self
+        self._rest, self._sizes, self._chance = body, sizes, random.Random(1)
+
+    def is_closing(self) -> bool:
+        return False
+
+    def regulate_reading(self) -> None:
+        pass
+
+    async def next_event(self) -> None:
+        size = self._chance.choice(self._sizes)
+        piece, self._rest = self._rest[:size], self._rest[size:]
+        self.exchange.add_to_body(piece)
+        self.exchange.has_arrived = not self._rest
+
+
 def exchange_of(headers: dict[str, str], body: bytes = b"", sizes: Any = (1 << 20,)) -> Exchange:
     """Return a PUT whose body arrives in pieces of these sizes."""
-    chance, rest = random.Random(1), [body]
-
-    async def receive() -> dict[str, Any]:
-        size = chance.choice(sizes)
-        piece, rest[0] = rest[0][:size], rest[0][size:]
-        return {"type": "http.request", "body": piece, "more_body": bool(rest[0])}
-
-    async def send(message: dict[str, Any]) -> None:
-        raise AssertionError(message)
-
-    raw = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]
-    scope = {"method": "PUT", "raw_path": b"/examplebucket/chunkObject.txt", "query_string": b"", "headers": raw}
-    return Exchange(scope, receive, send, "1")
+    sender = _Sender(body, sizes)
+    sender.exchange = Exchange(sender, "PUT", "/examplebucket/chunkObject.txt", "", dict(headers))
+    return sender.exchange
 
 
 async def content_of(body: bytes, sizes: Any = (1 << 20,)) -> bytes:

@@ -1,4 +1,4 @@
-"""The ASGI application of a proxy: who is calling, which interface answers, and how errors are reported."""
+"""The application of a proxy: who is calling, which interface answers, and how errors are reported."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import asyncio
 import json
 import logging
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any
+from collections.abc import Awaitable, Callable, Mapping
+from functools import lru_cache, partial
+from typing import TypeVar
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated, Unavailable
-from pyalluxio.obs.request_id import Named, current_request, new_id
+from pyalluxio.obs.request_id import Named, current_request
 from pyalluxio.proxy import credentials, signatures
 from pyalluxio.proxy.access import Guard
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
-from pyalluxio.proxy.exchange import S3_OF_2_9, ClientGone, Exchange, Receive, Send
+from pyalluxio.proxy.exchange import S3_OF_2_9, ClientGone, Exchange
 from pyalluxio.proxy.refusal import NotVerified, Refusal
 from pyalluxio.proxy.rest import calls
 from pyalluxio.proxy.rest.calls import FileCalls
@@ -29,9 +29,13 @@ from pyalluxio.proxy.users import Account, Users
 
 log = logging.getLogger(__name__)
 
+_T = TypeVar("_T")
+
 INFO = "/api/v1/proxy/info"
 LIVE, READY = "/health/live", "/health/ready"
 READY_WITHIN_S = 3.0
+HOSTS_KEPT = 64
+_FILE_CALLS = (calls.PATHS, calls.STREAMS)
 
 
 class Application:
@@ -59,16 +63,27 @@ class Application:
         self._file_calls = file_calls
         self._info = info
         self._own_names = own_names | settings.domains | {"localhost"}
+        self._meaning_of_host = lru_cache(HOSTS_KEPT)(self._read_host)
 
-    async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
-        exchange = Exchange(scope, receive, send, new_id())
-        exchange.host_bucket = hosts.bucket_of(_host_name(exchange), self._settings.domains)
+    async def answer(self, exchange: Exchange) -> None:
+        """Answer a request, also if it fails."""
         current_request.set(Named(exchange.request_id))
+        exchange.host_bucket, is_own_host = self._meaning_of_host(exchange.headers.get("host", "localhost"))
+        path = _own_path(exchange)
         try:
-            await self._answer(exchange)
+            if path in (LIVE, READY) and exchange.method in ("GET", "HEAD") and not signatures.is_signed(exchange):
+                await self._report_health(exchange)
+            elif (guard := self._guard) is None:
+                user, chain = self._caller(exchange, is_own_host)
+                await self._route(exchange, path, Account.stated(user) if user else self._users.own, chain)
+            else:
+                account, chain = await _guarded(exchange, guard.identify(exchange))
+                with credentials.WhileValid(partial(guard.confirm, exchange, account), guard.interval_s):
+                    await self._route(exchange, path, account, chain)
         except ClientGone as gone:
             log.info("%s %s was given up: %s", exchange.method, exchange.raw_path, gone)
-            await self._fail(exchange, Refusal("RequestTimeout", str(gone), {"connection": "close"}))
+            exchange.keeps_alive = False
+            await self._fail(exchange, Refusal("RequestTimeout", str(gone)))
         except (AlluxioError, Refusal) as error:
             if exchange.has_answered or Refusal.of(error).status in (500, 503):
                 log.warning("%s %s failed: %s", exchange.method, exchange.raw_path, error)
@@ -78,60 +93,42 @@ class Application:
             sentence = f"The proxy failed unexpectedly: see request {exchange.request_id} in its log."
             await self._fail(exchange, Refusal("InternalError", sentence))
 
-    async def _answer(self, exchange: Exchange) -> None:
-        path = _own_path(exchange)
-        if path in (LIVE, READY) and exchange.method in ("GET", "HEAD") and not signatures.is_signed(exchange):
-            await self._report_health(exchange)
-            return
-        if (guard := self._guard) is None:
-            user, chain = self._caller(exchange)
-            await self._route(exchange, Account.stated(user) if user else self._users.own, chain)
-            return
-        with _refusals(exchange):
-            account, chain = await guard.identify(exchange)
-        async with credentials.while_valid(lambda: guard.confirm(exchange, account), guard.interval_s):
-            await self._route(exchange, account, chain)
-
-    async def _route(self, exchange: Exchange, account: Account, chain: Chain | None) -> None:
-        path = _own_path(exchange)
+    async def _route(self, exchange: Exchange, path: str, account: Account, chain: Chain | None) -> None:
+        guard, users = self._guard, self._users
         if "upgrade" in exchange.headers and exchange.content_length != 0:
             # The parser takes such a body for the new protocol, and the request would look empty.
             raise Refusal("InvalidRequest", "A request with a body cannot have an Upgrade header: use HTTP/1.1.")
-        if _is_file_call(path):
-            await self._admit(exchange, calls.call_of(exchange)[1], account)
+        if path.startswith(_FILE_CALLS):
+            call = calls.call_of(exchange)[1]
+            if guard is not None:
+                await _guarded(exchange, guard.admit(call, account))
             await self._file_calls.answer(exchange, account, chain)
         elif path.rstrip("/") == INFO:
-            await self._admit(exchange, "info", account)
+            if guard is not None:
+                await _guarded(exchange, guard.admit("info", account))
             await exchange.answer(200, json.dumps(self._info()).encode(), calls.JSON)
         else:
             address = _address(exchange)
             operation = operations.of(exchange, address)
-            await self._admit(exchange, operations.name_of(operation), account)
-            async with self._users.client(account) as fs:
+            if guard is not None:
+                await _guarded(exchange, guard.admit(operations.name_of(operation), account))
+            async with users.client(account) as fs:
                 await operation(
-                    Request(
-                        exchange,
-                        address,
-                        account.user,
-                        fs,
-                        self._users,
-                        self._settings,
-                        chain,
-                        may_use_parts=not account.token,
-                    )
+                    Request(exchange, address, account.user, fs, users, self._settings, chain, not account.token)
                 )
 
-    async def _admit(self, exchange: Exchange, route: str, account: Account) -> None:
-        if self._guard is not None:
-            with _refusals(exchange):
-                await self._guard.admit(route, account)
+    def _read_host(self, header: str) -> tuple[str, bool]:
+        """Return the bucket in a Host header, if any, and whether the header cannot be that of a foreign web site."""
+        name = hosts.name_of(header)
+        bucket = hosts.bucket_of(name, self._settings.domains)
+        return bucket, bool(bucket) or name in self._own_names or hosts.is_address(name)
 
-    def _caller(self, exchange: Exchange) -> Caller:
+    def _caller(self, exchange: Exchange, is_own_host: bool) -> Caller:
         if self._keys is not None:
             return signatures.checked(exchange, self._keys.get, time.time())
         # Any web page can make a browser on this host send requests to loopback, also under a name of its own.
-        name = _host_name(exchange)
-        if exchange.is_of_page or not (name in self._own_names or exchange.host_bucket or hosts.is_address(name)):
+        if not is_own_host or exchange.is_of_page:
+            name = hosts.name_of(exchange.headers.get("host", "localhost"))
             raise Refusal(
                 "AccessDenied",
                 f"Without access keys, this proxy serves only programs that call it 127.0.0.1 or localhost, not "
@@ -156,7 +153,7 @@ class Application:
         """Report an error. If the response has begun, the server closes the connection before its end."""
         if exchange.has_answered:
             return
-        if _is_file_call(_own_path(exchange)):
+        if _own_path(exchange).startswith(_FILE_CALLS):
             await calls.fail(exchange, error)
             return
         refusal = Refusal.of(error)
@@ -164,21 +161,16 @@ class Application:
         await exchange.answer(refusal.status, body, {**documents.HEADERS, **refusal.headers})
 
 
-@contextmanager
-def _refusals(exchange: Exchange) -> Iterator[None]:
+async def _guarded(exchange: Exchange, check: Awaitable[_T]) -> _T:
     """Give the guard's errors the statuses of HTTP, also in file calls, where those of the cluster have 500."""
     try:
-        yield
+        return await check
     except Unauthenticated as error:
         raise NotVerified("InvalidToken" if signatures.is_signed(exchange) else "AccessDenied", str(error)) from None
     except PermissionDenied as error:
         raise Refusal("AccessDenied", str(error)) from None
     except Unavailable as error:
         raise Refusal("ServiceUnavailable", str(error)) from None
-
-
-def _host_name(exchange: Exchange) -> str:
-    return hosts.name_of(exchange.headers.get("host", "localhost"))
 
 
 def _own_path(exchange: Exchange) -> str:
@@ -189,7 +181,7 @@ def _own_path(exchange: Exchange) -> str:
 def _address(exchange: Exchange) -> Address:
     """Return the bucket and key of an S3 request. Raises Refusal."""
     path = exchange.path
-    has_prefix = paths.has_prefix(path, S3_OF_2_9)
+    has_prefix = path.startswith(S3_OF_2_9) and paths.has_prefix(path, S3_OF_2_9)
     if not exchange.host_bucket:
         return Address.of(path.removeprefix(S3_OF_2_9) if has_prefix else path)
     if has_prefix:
@@ -199,7 +191,3 @@ def _address(exchange: Exchange) -> Address:
             "path, or path-style addresses.",
         )
     return Address(exchange.host_bucket, path.removeprefix("/"))
-
-
-def _is_file_call(path: str) -> bool:
-    return path.startswith((calls.PATHS, calls.STREAMS))

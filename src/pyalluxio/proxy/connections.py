@@ -1,25 +1,34 @@
-"""uvicorn's HTTP server with the limits that it lacks: the number of connections, and the size and time of a head.
+"""The proxy's HTTP/1.1 server: httptools parses, and one task for each connection answers its requests in order.
 
-The proxy uses it with the fast parser, and the pages of masters and workers with h11.
+An ASGI server costs more for a request than a cached object does, and does not say when it has finished with a buffer.
+
+Rule 1: a connection is idle while no request is being answered. So the idle time limits how long a head may take, and
+        the rest of a body that was refused. It does not begin while the end of a response waits for a slow client.
+Rule 2: nothing is read while a request waits for its turn, or much of a body for its operation.
+Rule 3: a response that is not complete ends its connection, so the client never takes it for a short one.
 """
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import socket
-from contextlib import nullcontext
+from collections import deque
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
-import uvicorn
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+import httptools
 
-from pyalluxio.proxy.credentials import CERTIFICATE_KEY
+from pyalluxio.proxy.exchange import Exchange, last_response
 from pyalluxio.proxy.slow_readers import PatientProtocol
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files
-from pyalluxio.wire.server.http2.listening import plain_host
 from pyalluxio.wire.server.listener import Listener, Slot
 
+log = logging.getLogger(__name__)
+
+UNREAD_BYTES_MAX = 256 << 10
 HEAD_BYTES_MAX = 64 << 10
 CONNECTIONS_MAX = 4096  # of one process; further ones get 503
 # Connections that are held beyond those, in order to send them the 503.
@@ -30,107 +39,188 @@ IDLE_S = 120
 STOP_GRACE_S = 20
 
 
-class CountedConnection(PatientProtocol):
-    """A base class, before one of uvicorn's protocols: the connection is idle while no request is being answered.
+class Server:
+    """The server of one of the proxy's processes. It serves on the running event loop until `close`."""
 
-    The idle time therefore limits how long a request's head may take, and the rest of a body that was refused. It
-    does not begin while the end of a response waits for a slow client.
-    """
+    def __init__(
+        self, answer: Callable[[Exchange], Awaitable[None]], listening: socket.socket, tls: Tls | None
+    ) -> None:
+        self.answer = answer
+        self.connections: dict[_Connection, asyncio.Task[None]] = {}
+        self.is_stopping = False
+        self._listener = Listener(
+            [listening],
+            partial(_Connection, self),
+            connections_max=min(CONNECTIONS_MAX + EXTRA_CONNECTIONS, open_files.share(DESCRIPTORS_SHARE)),
+            idle_s=IDLE_S,
+            tls=None if tls is None else server_context(tls),
+        )
 
-    slot: Slot
-    cycle: Any
-    app_state: dict[str, Any]  # each request gets a copy as the `state` of its scope
+    async def close(self) -> None:
+        """Stop serving; requests in progress get STOP_GRACE_S more."""
+        self.is_stopping = True
+        self._listener.close()
+        for connection in self.connections:
+            connection.close_after_response()
+        if self.connections:
+            await asyncio.wait(self.connections.values(), timeout=STOP_GRACE_S)
+        if unfinished := [task for task in self.connections.values() if task.cancel()]:
+            await asyncio.wait(unfinished, timeout=STOP_GRACE_S / 4)
+
+
+class _Connection(PatientProtocol):
+    """Turns bytes into exchanges, and is their `Line`."""
+
+    def __init__(self, server: Server, slot: Slot) -> None:
+        self.loop = asyncio.get_running_loop()
+        self._server = server
+        self._slot = slot
+        self._parser: Any = httptools.HttpRequestParser(self)
+        self._url = b""
+        self._headers: dict[str, str] = {}
+        self._held_bytes = 0  # since the parser last passed something on: it keeps heads and trailers in memory
+        self._exchanges: deque[Exchange] = deque()  # the first is being answered, and the last gets the body
+        self._waiters: list[asyncio.Future[None]] = []
+        self._is_read_paused = False
+        self._is_lost = False
+
+    # --- answering --------------------------------------------------------------------------------------------------
+
+    async def _serve(self) -> None:
+        server, exchanges = self._server, self._exchanges
+        try:
+            while not self._is_lost:
+                if not exchanges or self.transport.is_closing():
+                    await self.next_event()
+                    continue
+                if len(server.connections) >= CONNECTIONS_MAX:
+                    self._refuse(503, f"This process has {CONNECTIONS_MAX} connections, the most it serves: try again.")
+                    continue
+                exchange = exchanges[0]
+                await server.answer(exchange)
+                exchanges.popleft()
+                if not (exchange.is_complete and exchange.keeps_alive):
+                    self.transport.close()
+                if self._is_read_paused:
+                    self.regulate_reading()
+                if exchanges:
+                    await asyncio.sleep(0)  # a client that sends many requests at once must not delay other clients
+                elif not (self.is_encrypted and self.progress()[1]):  # without TLS, the kernel has all of the response
+                    self._slot.idle()
+        except Exception:
+            log.exception("The connection of %s failed because of a bug", self.client)
+        finally:
+            del server.connections[self]
+            if not self._is_lost:
+                self.transport.abort()
+
+    def close_after_response(self) -> None:
+        if self._exchanges:
+            self._exchanges[0].keeps_alive = False
+        else:
+            self.transport.close()
+
+    def _refuse(self, status: int, sentence: str) -> None:
+        if not self.transport.is_closing():
+            if not (self._exchanges and self._exchanges[0].has_answered):
+                self.transport.write(last_response(status, sentence))
+            self.transport.close()
+
+    def next_event(self) -> asyncio.Future[None]:
+        waiter = self.loop.create_future()
+        self._waiters.append(waiter)
+        return waiter
+
+    def _wake(self) -> None:
+        while self._waiters:
+            if not (waiter := self._waiters.pop()).done():
+                waiter.set_result(None)
+
+    def regulate_reading(self) -> None:
+        exchanges = self._exchanges
+        is_full = len(exchanges) > 1 or (bool(exchanges) and exchanges[0].unread_bytes > UNREAD_BYTES_MAX)
+        if is_full != self._is_read_paused and not self.transport.is_closing():
+            self._is_read_paused = is_full
+            (self.transport.pause_reading if is_full else self.transport.resume_reading)()
+
+    # --- called by the event loop -----------------------------------------------------------------------------------
 
     def connection_made(self, transport: Any) -> None:
+        self.transport = transport
+        self.client = transport.get_extra_info("peername")
+        self.certificate = transport.get_extra_info("peercert") or None
         super().connection_made(transport)
-        if self.client is not None:
-            self.client = plain_host(self.client[0]), self.client[1]
-        self.slot.attach(transport.abort)
-        if certificate := transport.get_extra_info("peercert"):
-            self.app_state = {**self.app_state, CERTIFICATE_KEY: certificate}  # other connections share the old one
+        # Writing is paused while the transport holds a single byte. With TLS it pauses at the limit, not above it.
+        transport.set_write_buffer_limits(high=int(self.is_encrypted), low=0)
+        self._server.connections[self] = self.loop.create_task(self._serve(), name="http-connection")
+        self._slot.attach(transport.abort)
+        if self._server.is_stopping:
+            self.transport.close()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.slot.release()
+        self._slot.release()
         super().connection_lost(exc)
-
-    def data_received(self, data: bytes) -> None:
-        super().data_received(data)
-        if self.cycle is not None and not self.cycle.response_complete:
-            self.slot.busy()
-
-    def on_response_complete(self) -> None:
-        super().on_response_complete()  # type: ignore[misc]  # uvicorn's protocol has it
-        self.on_look(self.progress()[1] > 0)
-
-    def on_look(self, is_waiting: bool) -> None:
-        if is_waiting:
-            self.slot.busy()
-        elif self.cycle is not None and self.cycle.response_complete:  # otherwise a further request has begun
-            self.slot.idle()
-
-
-class HttpServer(uvicorn.Server):
-    """Serves a `CountedConnection`, and leaves signals to its process; setting `should_exit` stops it."""
-
-    def __init__(self, config: uvicorn.Config, connections_max: int, idle_s: float) -> None:
-        super().__init__(config)
-        self.capture_signals = nullcontext  # type: ignore[assignment, method-assign]
-        self._connections_max = connections_max
-        self._idle_s = idle_s
-
-    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        assert sockets, "the process binds its ports itself"
-        await super().startup([])
-        self._listener = Listener(
-            sockets, self._connection, connections_max=self._connections_max, idle_s=self._idle_s, tls=self.config.ssl
-        )
-
-    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        self._listener.close()
-        await super().shutdown()
-
-    def _connection(self, slot: Slot) -> asyncio.Protocol:
-        protocol_class: Any = self.config.http_protocol_class
-        connection: CountedConnection = protocol_class(
-            config=self.config, server_state=self.server_state, app_state=self.lifespan.state
-        )
-        connection.slot = slot
-        return connection
-
-
-class _Connection(CountedConnection, HttpToolsProtocol):
-    _held_bytes = 0  # since the parser last passed something on: it keeps heads and trailers in memory
+        self._is_lost, self._parser = True, None
+        self.transport.close()  # with TLS, only this makes `is_closing` true
+        self._wake()
 
     def data_received(self, data: bytes) -> None:
         self._held_bytes += len(data)
-        super().data_received(data)
-        if self._held_bytes > HEAD_BYTES_MAX and not self.transport.is_closing():
-            self.send_400_response(f"The headers of a request may have {HEAD_BYTES_MAX} bytes.")
+        try:
+            self._parser.feed_data(data)
+        except httptools.HttpParserUpgrade:
+            # The request is answered in HTTP/1.1. The parser would take its body for the next request.
+            if self._exchanges and self._exchanges[-1].content_length != 0:
+                self._exchanges[-1].keeps_alive = False
+        except httptools.HttpParserError:
+            # What follows the last request of a connection is ignored.
+            if not any(each.has_arrived and not each.keeps_alive for each in self._exchanges):
+                self._refuse(400, "Invalid HTTP request received.")
+        if self._held_bytes > HEAD_BYTES_MAX:
+            self._refuse(400, f"The headers of a request may have {HEAD_BYTES_MAX} bytes.")
+        self._wake()
+
+    def resume_writing(self) -> None:
+        super().resume_writing()
+        self._wake()
+
+    def on_look(self, is_waiting: bool) -> None:
+        if is_waiting:
+            self._slot.busy()
+        elif not self._exchanges:
+            self._slot.idle()
+
+    # --- called by the parser ---------------------------------------------------------------------------------------
+
+    def on_url(self, part: bytes) -> None:
+        self._url += part
+
+    def on_header(self, raw_name: bytes, raw_value: bytes) -> None:
+        headers, name, value = (
+            self._headers,
+            raw_name.decode("latin-1").lower(),
+            raw_value.decode("latin-1").strip(" \t"),
+        )
+        headers[name] = f"{headers[name]},{value}" if name in headers else value
 
     def on_headers_complete(self) -> None:
+        parser, url = self._parser, httptools.parse_url(self._url)
+        query = url.query.decode("latin-1") if url.query else ""
+        exchange = Exchange(self, parser.get_method().decode(), url.path.decode("ascii"), query, self._headers)
+        exchange.keeps_alive = parser.should_keep_alive() and parser.get_http_version() != "1.0"
+        self._url, self._headers, self._held_bytes = b"", {}, 0
+        self._exchanges.append(exchange)
+        self._slot.busy()
+        if len(self._exchanges) > 1:
+            self.regulate_reading()
+
+    def on_body(self, data: bytes) -> None:
         self._held_bytes = 0
-        super().on_headers_complete()
+        if self._exchanges:  # otherwise the request has been answered without it
+            self._exchanges[-1].add_to_body(data)
+            self.regulate_reading()
 
-    def on_body(self, body: bytes) -> None:
-        self._held_bytes = 0
-        super().on_body(body)
-
-
-def server_of(application: Any, tls: Tls | None) -> uvicorn.Server:
-    """Return the server of one of the proxy's processes."""
-    config = uvicorn.Config(
-        application,
-        interface="asgi3",
-        http=_Connection,
-        ws="none",
-        lifespan="off",
-        log_config=None,
-        access_log=False,
-        server_header=False,
-        proxy_headers=False,
-        limit_concurrency=CONNECTIONS_MAX,
-        timeout_keep_alive=IDLE_S,
-        timeout_graceful_shutdown=STOP_GRACE_S,
-        ssl_context_factory=None if tls is None else lambda config, default: server_context(tls),
-    )
-    return HttpServer(config, min(CONNECTIONS_MAX + EXTRA_CONNECTIONS, open_files.share(DESCRIPTORS_SHARE)), IDLE_S)
+    def on_message_complete(self) -> None:
+        self._headers.clear()  # trailers are headers of neither this request nor the next
+        if self._exchanges:
+            self._exchanges[-1].has_arrived = True

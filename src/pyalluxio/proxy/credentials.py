@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError
@@ -49,29 +48,36 @@ async def certified(certificate: Mapping[str, Any], verifier: Verifier, node_use
     return identity
 
 
-@asynccontextmanager
-async def while_valid(check: Callable[[], Awaitable[object]], interval_s: float) -> AsyncIterator[None]:
-    """Repeat a check of credentials during a long request. If it fails, cancel the block and raise its error."""
-    failure: AlluxioError | None = None
+class WhileValid:
+    """Repeats a check of credentials during a `with` block. If it fails, the block is cancelled and raises its error.
 
-    async def repeat() -> None:
-        nonlocal failure
+    Most requests end before the first check, and pay only for a timer.
+    """
+
+    def __init__(self, check: Callable[[], Awaitable[object]], interval_s: float) -> None:
+        self._check = check
+        self._interval_s = interval_s
+        self._failure: AlluxioError | None = None
+
+    def __enter__(self) -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        self._task = task
+        self._pending: asyncio.Handle | asyncio.Task[None] = task.get_loop().call_later(self._interval_s, self._begin)
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._pending.cancel()
+        if self._failure is not None and not self._task.uncancel() and kind is asyncio.CancelledError:
+            raise self._failure from None
+
+    def _begin(self) -> None:
+        self._pending = asyncio.create_task(self._repeat(), name="credentials-of-request")
+
+    async def _repeat(self) -> None:
         try:
             while True:
-                await asyncio.sleep(interval_s)
-                await check()
+                await self._check()
+                await asyncio.sleep(self._interval_s)
         except AlluxioError as error:
-            failure = error
-            block.reschedule(0)
-
-    try:
-        async with asyncio.timeout(None) as block:
-            repeating = asyncio.create_task(repeat(), name="credentials-of-request")
-            try:
-                yield
-            finally:
-                repeating.cancel()
-    except TimeoutError:
-        if failure is None:
-            raise
-        raise failure from None
+            self._failure = error
+            self._task.cancel()

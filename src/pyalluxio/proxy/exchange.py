@@ -1,25 +1,47 @@
-"""One HTTP request and its response, on ASGI. Bodies are streamed in both directions, and every wait has a deadline."""
+"""One HTTP request and its response. Bodies are streamed in both directions, and every wait has a deadline."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from typing import Any
+import re
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Mapping
+from contextlib import aclosing
+from functools import lru_cache
+from http import HTTPStatus
+from typing import Any, Protocol
 from urllib.parse import unquote_to_bytes
+from wsgiref.handlers import format_date_time
 
-from pyalluxio.proxy.credentials import certificate_in
+from pyalluxio.obs.request_id import new_id
 
-Receive = Callable[[], Awaitable[dict[str, Any]]]
-Send = Callable[[dict[str, Any]], Awaitable[None]]
+Pieces = AsyncGenerator[bytes | memoryview, None]
 
 S3_OF_2_9 = "/api/v1/s3"
 # A client that neither sends nor takes a byte for this long loses its connection; `slow_readers` watches the latter.
 SILENT_S = 60.0
 _NO_HEADERS: Mapping[str, str] = {}
+_HEADER_LINE = re.compile(r"[\w!#$%&'*+.^`|~-]+: [\t -~\x80-\xff]*\r\n", re.ASCII)
+# What a piece of a body takes in memory besides its bytes.
+_PIECE_OVERHEAD_BYTES = 64
 
 
 class ClientGone(Exception):
     """The client has closed the connection, or was silent for too long."""
+
+
+class Line(Protocol):
+    """What an exchange needs of its connection."""
+
+    transport: asyncio.Transport
+    certificate: Mapping[str, Any] | None  # of the client, verified by TLS
+    is_write_paused: bool  # the transport still refers to data that was written
+
+    def next_event(self) -> Awaitable[None]:
+        """Wait until bytes have arrived, writing is resumed, or the connection is lost."""
+
+    def regulate_reading(self) -> None:
+        """Pause or resume reading, by how much is unread."""
 
 
 class Exchange:
@@ -29,24 +51,29 @@ class Exchange:
     with lone surrogates for other bytes.
     """
 
-    def __init__(self, scope: Mapping[str, Any], receive: Receive, send: Send, request_id: str) -> None:
-        self.method: str = scope["method"]
-        self.raw_path: str = scope["raw_path"].decode("latin-1")
-        self.raw_query: str = scope["query_string"].decode("latin-1")
-        self.path = decoded(self.raw_path)
-        self.parameters = parameters_of(self.raw_query)
-        self.query = dict(self.parameters)
-        self.headers: dict[str, str] = {}
-        for raw_name, raw_value in scope["headers"]:
-            name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1").strip(" \t")
-            self.headers[name] = f"{self.headers[name]},{value}" if name in self.headers else value
-        self.certificate = certificate_in(scope)
+    def __init__(self, line: Line, method: str, raw_path: str, raw_query: str, headers: dict[str, str]) -> None:
+        self.method = method
+        self.raw_path = raw_path
+        self.path = decoded(raw_path)
+        self.parameters = parameters_of(raw_query) if raw_query else []
+        self.query = dict(self.parameters) if raw_query else {}
+        self.headers = headers
         self.host_bucket = ""  # set by the application if the request is for a virtual host
-        self.request_id = request_id
-        self.has_answered = False
-        self._receive = receive
-        self._send = send
+        self.request_id = new_id()
+        self.keeps_alive = True  # the connection, after the response
+        self.unread_bytes = 0
+        self.has_arrived = False  # all of the body
+        self.has_answered = False  # the response has begun
+        self.is_complete = False  # all of it has been written
+        self._line = line
+        self._unread: list[bytes] = []
         self._has_asked_for_body = False
+        self._head = b""  # it leaves with the first part of the body
+        self._unsent_bytes: int | None = None  # of the body; None if that is sent in chunks
+
+    @property
+    def certificate(self) -> Mapping[str, Any] | None:
+        return self._line.certificate
 
     @property
     def content_length(self) -> int | None:
@@ -58,58 +85,120 @@ class Exchange:
         """Whether a web page has made a browser send the request."""
         return "origin" in self.headers or self.headers.get("sec-fetch-site", "none") != "none"
 
+    def add_to_body(self, data: bytes) -> None:
+        """Keep a piece that has arrived for `body`."""
+        self._unread.append(data)
+        self.unread_bytes += len(data) + _PIECE_OVERHEAD_BYTES
+
     async def body(self) -> AsyncIterator[bytes]:
         """Yield the body as it arrives. Raises ClientGone."""
+        line = self._line
+        is_kept_back = self.headers.get("expect", "").lower() == "100-continue" and not self._has_asked_for_body
+        if is_kept_back and not self.has_answered and not line.transport.is_closing():
+            line.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         self._has_asked_for_body = True
-        while True:
-            try:
-                async with asyncio.timeout(SILENT_S):
-                    message = await self._receive()
-            except TimeoutError:
-                raise ClientGone(f"No byte of the body came for {SILENT_S:g} s.") from None
-            if message["type"] != "http.request":
-                raise ClientGone("The connection was closed before the end of the body.")
-            if data := message.get("body"):
+        while not line.transport.is_closing():
+            if self._unread:
+                data, self._unread, self.unread_bytes = b"".join(self._unread), [], 0
+                is_last = self.has_arrived
+                line.regulate_reading()
                 yield data
-            if not message.get("more_body"):
+                if is_last:
+                    return
+            elif self.has_arrived:
                 return
+            else:
+                await self._more_of_body()
+        raise ClientGone("The connection was closed before the end of the body.")
+
+    async def _more_of_body(self) -> None:
+        try:
+            async with asyncio.timeout(SILENT_S):
+                while not (self._unread or self.has_arrived or self._line.transport.is_closing()):
+                    await self._line.next_event()
+        except TimeoutError:
+            raise ClientGone(f"No byte of the body came for {SILENT_S:g} s.") from None
 
     async def answer(self, status: int, body: bytes = b"", headers: Mapping[str, str] = _NO_HEADERS) -> None:
-        """Send the whole response. For HEAD, `headers` may give the length that a GET would have."""
-        has_length = status in (204, 304) or "content-length" in headers
-        await self.begin(status, headers if has_length else {**headers, "content-length": str(len(body))})
+        """Send the whole response."""
+        self.begin(status, header_lines(headers), len(body))
         await self.send(body, is_last=True)
 
-    async def begin(self, status: int, headers: Mapping[str, str]) -> None:
-        """Send the head of a response whose body follows."""
-        head = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers.items()]
-        head.append((b"x-amz-request-id", self.request_id.encode()))
-        if not self._has_asked_for_body and "expect" in self.headers and self.content_length != 0:
-            # The client keeps its body back, and its next request would be taken for that body.
-            head.append((b"connection", b"close"))
-        self.has_answered = True
-        await self._send({"type": "http.response.start", "status": status, "headers": head})
+    def begin(self, status: int, lines: str, length: int | None = None) -> None:
+        """Begin a response, whose head leaves with the first `send`.
 
-    async def send(self, data: bytes | memoryview, *, is_last: bool = False) -> None:
-        """Send a part of the body, once the client has taken most of the earlier ones, or is gone."""
-        await self._send({"type": "http.response.body", "body": data, "more_body": not is_last})
+        lines   from `header_lines`
+        length  of the body, for HEAD of that of a GET; None if it is not known yet
+        """
+        if status not in (204, 304):
+            lines += "transfer-encoding: chunked\r\n" if length is None else f"content-length: {length}\r\n"
+        if "expect" in self.headers and not self._has_asked_for_body and self.content_length != 0:
+            self.keeps_alive = False  # the client keeps its body back, and its next request would be taken for that
+        if not self.keeps_alive:
+            lines += "connection: close\r\n"
+        head = f"{_first_lines(status, int(time.time()))}{lines}x-amz-request-id: {self.request_id}\r\n\r\n"
+        self._head, self._unsent_bytes, self.has_answered = head.encode("latin-1"), length, True
 
-    async def send_all(self, pieces: AsyncIterator[bytes | memoryview]) -> None:
-        """Send the rest of the body, and stop reading it when the client is gone. Raises ClientGone."""
-        gone = asyncio.create_task(self._until_gone())
-        try:
-            async for piece in pieces:
+    async def send(self, data: bytes | bytearray | memoryview, *, is_last: bool = False) -> None:
+        """Send a part of the body without copying it.
+
+        It returns once `data` may be overwritten, or when the client is gone; see `send_all`.
+        """
+        line, parts = self._line, [self._head, data]
+        if self.method == "HEAD":
+            del parts[1]
+        elif self._unsent_bytes is None:
+            parts[1:] = [b"%x\r\n" % len(data), data, b"\r\n"] if data else []
+            parts += [b"0\r\n\r\n"] if is_last else []
+        else:
+            self._unsent_bytes -= len(data)
+            if self._unsent_bytes < 0 or (is_last and self._unsent_bytes):
+                raise RuntimeError(f"A body differs from its Content-Length by {-self._unsent_bytes} bytes.")
+        if line.transport.is_closing():
+            return
+        line.transport.writelines(parts)
+        self._head = b""
+        while line.is_write_paused and not line.transport.is_closing():
+            await line.next_event()
+        self.is_complete = is_last
+
+    async def send_all(self, status: int, lines: str, pieces: Pieces, length: int | None = None) -> None:
+        """Send a whole response, as for `begin`, and close `pieces`, which may all be views of one buffer.
+
+        The first piece is read before the response begins, so most errors can be reported. After a later one the body
+        lacks its end, which clients notice.
+
+        Raises:  ClientGone.
+        """
+        async with aclosing(pieces):
+            piece: bytes | memoryview | None = await anext(pieces, b"")
+            self.begin(status, lines, length)
+            while piece is not None and len(piece) != self._unsent_bytes:
                 await self.send(piece)
                 await asyncio.sleep(0)  # a fast client must not delay other requests
-                if gone.done():
+                if self._line.transport.is_closing():  # it may still be sending the buffer
                     raise ClientGone("The connection was closed before the end of the response.")
-        finally:
-            gone.cancel()
-        await self.send(b"", is_last=True)
+                piece = await anext(pieces, None)
+            await self.send(piece or b"", is_last=True)
 
-    async def _until_gone(self) -> None:
-        while (await self._receive())["type"] != "http.disconnect":
-            continue
+
+def header_lines(headers: Mapping[str, str]) -> str:
+    """Return headers as they are sent. Raises ValueError for one that would not stay one header."""
+    lines = [f"{name}: {value}\r\n" for name, value in headers.items()]
+    if not all(map(_HEADER_LINE.fullmatch, lines)):
+        raise ValueError(f"One of the headers {list(headers)} has a character that HTTP does not allow.")
+    return "".join(lines)
+
+
+def last_response(status: int, sentence: str) -> bytes:
+    """Return the response with which a connection is refused."""
+    headers = {"content-type": "text/plain; charset=utf-8", "content-length": str(len(sentence)), "connection": "close"}
+    return f"{_first_lines(status, int(time.time()))}{header_lines(headers)}\r\n{sentence}".encode("ascii")
+
+
+@lru_cache(maxsize=16)
+def _first_lines(status: int, now_s: int) -> str:
+    return f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\ndate: {format_date_time(now_s)}\r\n"
 
 
 def decoded(text: str) -> str:

@@ -1,16 +1,17 @@
-"""The bytes of exactly one version of a file, in pieces, and the response that carries them."""
+"""The bytes of exactly one version of a file, in pieces."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
+from collections.abc import AsyncGenerator
 
 from pyalluxio.client.copy.file_copy import ClusterRange
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
-from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.exchange import Pieces
 
 PIECE_BYTES = 2 << 20
+# Each long response has a buffer of its own, so no mistake can show the bytes of one user to another.
+BUFFER_BYTES = 1 << 20
 
 
 def source(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> ClusterRange:
@@ -23,13 +24,7 @@ def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> Async
     return source(fs, status, start, end).pieces()
 
 
-async def send(
-    exchange: Exchange, code: int, headers: Mapping[str, str], content: AsyncGenerator[bytes, None], length: int
-) -> None:
-    """Answer with `length` bytes. The first piece is read before the head is sent, so most errors can be reported."""
-    async with aclosing(content):
-        first = await anext(content, b"")
-        await exchange.begin(code, {**headers, "content-length": str(length)})
-        await exchange.send(first, is_last=len(first) == length)
-        if len(first) < length:
-            await exchange.send_all(content)
+def views(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> Pieces:
+    """As `pieces`, for a response: each one is valid only until the next is requested."""
+    content = source(fs, status, start, end)
+    return content.pieces() if end - start <= PIECE_BYTES else content.views(memoryview(bytearray(BUFFER_BYTES)))

@@ -1,6 +1,7 @@
 """Checks the signatures of requests: version 4, and for presigned URLs also version 2, which boto3 uses by default.
 
-botocore computes each signature as it would for a client. This module selects what the client says that it has signed.
+A client signs the same headers with the same key all day. What follows from these is kept, so a request of version 4
+costs one hash and one HMAC. botocore computes version 2, as it would for a client.
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from types import SimpleNamespace
+from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import SplitResult, quote
 
-from botocore.auth import HmacV1Auth, SigV4Auth
+from botocore.auth import HmacV1Auth
 from botocore.compat import HTTPHeaders
 from botocore.credentials import Credentials
 
@@ -28,8 +29,9 @@ UNSIGNED = "UNSIGNED-PAYLOAD"
 OF_NOTHING = hashlib.sha256().hexdigest()
 SKEW_MAX_S = 15 * 60
 EXPIRES_MAX_S = 7 * 86_400
+SIGNERS_KEPT = 256
 _TIME = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z", re.ASCII)
-_FIELD = re.compile(r"(Credential|SignedHeaders|Signature)=([^,\s]*)")
+_FIELD = re.compile(r"(Credential|SignedHeaders|Signature)=([^, \t]*)")
 _NOT_HEADERS = ("x-amz-checksum-", "x-amz-sdk-checksum-")
 _BLANKS = re.compile(r"[ \t]+")
 
@@ -39,9 +41,9 @@ KeyOf = Callable[[str], Key | None]
 class Chain:
     """The signatures of a body's chunks: each one signs its chunk and the signature before it."""
 
-    def __init__(self, signer: Any, request: Any, first: str) -> None:
-        self._signer = signer
-        self._request = request
+    def __init__(self, signing_key: bytes, time_and_scope: str, first: str) -> None:
+        self._signing_key = signing_key
+        self._time_and_scope = time_and_scope
         self._previous = first
 
     def check_chunk(self, sha256: str, signature: str) -> None:
@@ -53,9 +55,8 @@ class Chain:
         self._check("TRAILER", sha256, signature)
 
     def _check(self, kind: str, hashes: str, signature: str) -> None:
-        time, scope = self._request.context["timestamp"], self._signer.credential_scope(self._request)
-        text = f"{ALGORITHM}-{kind}\n{time}\n{scope}\n{self._previous}\n{hashes}"
-        self._previous = self._signer.signature(text, self._request)
+        text = f"{ALGORITHM}-{kind}\n{self._time_and_scope}\n{self._previous}\n{hashes}"
+        self._previous = hmac.digest(self._signing_key, text.encode(), "sha256").hex()
         if not _is_same(self._previous, signature):
             raise Refusal("SignatureDoesNotMatch", "A chunk of the body does not match its signature: send it again.")
 
@@ -67,16 +68,19 @@ class Caller(NamedTuple):
     chain: Chain | None = None
 
 
-class _Claim(NamedTuple):
-    """What a request says about its signature of version 4."""
+_ANONYMOUS = Caller(None)
+
+
+class _Signer(NamedTuple):
+    """What the requests of one client have in common. `scope` is DATE/REGION/SERVICE/aws4_request."""
 
     access_key: str
-    region: str
-    service: str
-    time: str
-    signed_names: list[str]
-    signature: str
-    payload: str
+    scope: str
+    signed_names: str
+
+
+# What a request says about its signature of version 4: the signer, the time, the hash of the body, the signature.
+_Claim = tuple[_Signer, str, str, str]
 
 
 def is_signed(exchange: Exchange) -> bool:
@@ -87,6 +91,8 @@ def is_signed(exchange: Exchange) -> bool:
 
 def unchecked(exchange: Exchange) -> Caller:
     """Return the user of a request where there are no keys: as in 2.9, the access key is the user's name."""
+    if not exchange.query and "authorization" not in exchange.headers:
+        return _ANONYMOUS
     _take_headers_of_query(exchange)
     return Caller(access_key_of(exchange) or None)
 
@@ -96,7 +102,7 @@ def access_key_of(exchange: Exchange) -> str:
     header = exchange.headers.get("authorization", "")
     if header.startswith("AWS "):
         return header[4:].partition(":")[0]
-    credential = dict(_FIELD.findall(header)).get("Credential") or exchange.query.get("X-Amz-Credential", "")
+    credential = _fields_of(header)[0] or exchange.query.get("X-Amz-Credential", "")
     return credential.partition("/")[0] or exchange.query.get("AWSAccessKeyId", "")
 
 
@@ -110,19 +116,35 @@ def checked(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
         return _of_version_2(exchange, key_of, now_s)
     else:
         raise Refusal("AccessDenied", "The request is not signed: give your client an access key of this proxy.")
-    key = _key(key_of, claim.access_key)
-    unsigned = [name for name in exchange.headers if _must_be_signed(name) and name not in claim.signed_names]
-    if unsigned:
-        raise Refusal("AccessDenied", f"These headers must be signed, or left out: {', '.join(unsigned)}.")
-    signer = SigV4Auth(Credentials(claim.access_key, key.secret), claim.service, claim.region)
-    request = SimpleNamespace(context={"timestamp": claim.time})
-    # Clients sign the path as Amazon spells it, or as they send it.
-    for path in dict.fromkeys((_quoted(exchange.path, "/"), exchange.raw_path)):
-        text = signer.string_to_sign(request, _canonical(exchange, path, claim))
-        if _is_same(signer.signature(text, request), claim.signature):
+    (access_key, scope, signed_names), time, payload, signature = claim
+    key = _key(key_of, access_key)
+    _require_signed(signed_names, "\n".join(exchange.headers))
+    signing_key, time_and_scope = _signing_key(key.secret, scope), f"{time}\n{scope}"
+    rest = f"{_canonical_query(exchange)}\n{_canonical_headers(exchange, signed_names)}\n{signed_names}\n{payload}"
+    # Clients sign the path as they send it, or as Amazon spells it.
+    for is_as_sent in (True, False):
+        path = exchange.raw_path if is_as_sent else _quoted(exchange.path, "/")
+        sha256 = hashlib.sha256(f"{exchange.method}\n{path}\n{rest}".encode()).hexdigest()
+        text = f"{ALGORITHM}\n{time_and_scope}\n{sha256}"
+        if _is_same(hmac.digest(signing_key, text.encode(), "sha256").hex(), signature):
             _take_headers_of_query(exchange)
-            return Caller(key.user, Chain(signer, request, claim.signature))
-    raise _mismatch(claim.access_key)
+            return Caller(key.user, Chain(signing_key, time_and_scope, signature))
+    raise _mismatch(access_key)
+
+
+@lru_cache(SIGNERS_KEPT)
+def _signing_key(secret: str, scope: str) -> bytes:
+    key = f"AWS4{secret}".encode()
+    for part in scope.split("/"):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key
+
+
+@lru_cache(SIGNERS_KEPT)
+def _require_signed(signed_names: str, sent_names: str) -> None:
+    signed = set(signed_names.split(";"))
+    if unsigned := [name for name in sent_names.split("\n") if _must_be_signed(name) and name not in signed]:
+        raise Refusal("AccessDenied", f"These headers must be signed, or left out: {', '.join(unsigned)}.")
 
 
 def _take_headers_of_query(exchange: Exchange) -> None:
@@ -140,15 +162,21 @@ def _must_be_signed(name: str) -> bool:
     return name == "host" or (name.startswith("x-amz-") and name not in ("x-amz-content-sha256", "x-amz-user-agent"))
 
 
-def _canonical(exchange: Exchange, path: str, claim: _Claim) -> str:
+def _canonical_query(exchange: Exchange) -> str:
+    if not exchange.parameters:
+        return ""
     pairs = sorted((_quoted(name), _quoted(value)) for name, value in exchange.parameters if name != "X-Amz-Signature")
-    headers = "".join(f"{name}:{_as_signed(exchange.headers.get(name, ''))}\n" for name in claim.signed_names)
-    query = "&".join(f"{name}={value}" for name, value in pairs)
-    return "\n".join((exchange.method, path, query, headers, ";".join(claim.signed_names), claim.payload))
+    return "&".join(map("=".join, pairs))
 
 
-def _as_signed(value: str) -> str:
-    return _as_text(_BLANKS.sub(" ", value))
+def _canonical_headers(exchange: Exchange, signed_names: str) -> str:
+    lines = ""
+    for name in signed_names.split(";"):
+        value = exchange.headers.get(name, "")
+        if "  " in value or "\t" in value or not value.isascii():
+            value = _as_text(_BLANKS.sub(" ", value))
+        lines += f"{name}:{value}\n"
+    return lines
 
 
 def _as_text(value: str) -> str:
@@ -169,10 +197,12 @@ def _of_header(exchange: Exchange, now_s: float) -> _Claim:
     if algorithm != ALGORITHM:
         raise Refusal("InvalidRequest", f"This kind of signature is not supported: use version 4, {ALGORITHM}.")
     time = headers.get("x-amz-date") or _basic_time(headers.get("date", ""))
-    payload = headers.get("x-amz-content-sha256", OF_NOTHING if exchange.content_length == 0 else None)
+    payload = headers.get("x-amz-content-sha256")
+    if payload is None and exchange.content_length == 0:
+        payload = OF_NOTHING
     if payload is None:
         raise Refusal("InvalidRequest", f"The header x-amz-content-sha256 is missing: send a hash, or {UNSIGNED}.")
-    claim = _claim(dict(_FIELD.findall(rest)), time, payload, "AuthorizationHeaderMalformed")
+    claim = _claim(*_fields_of(rest), time, payload, "AuthorizationHeaderMalformed")
     skew_s = _seconds(time, "AuthorizationHeaderMalformed") - now_s
     if abs(skew_s) > SKEW_MAX_S:
         raise Refusal(
@@ -190,8 +220,10 @@ def _of_query(exchange: Exchange, now_s: float) -> _Claim:
         raise Refusal(
             code, f"A presigned URL needs X-Amz-Algorithm={ALGORITHM}, and X-Amz-Expires up to {EXPIRES_MAX_S}."
         )
-    fields = {name: query.get(f"X-Amz-{name}", "") for name in ("Credential", "SignedHeaders", "Signature")}
-    claim = _claim(fields, time, exchange.headers.get("x-amz-content-sha256", UNSIGNED), code)
+    credential, names, signature = (
+        query.get(f"X-Amz-{name}", "") for name in ("Credential", "SignedHeaders", "Signature")
+    )
+    claim = _claim(credential, names, signature, time, exchange.headers.get("x-amz-content-sha256", UNSIGNED), code)
     signed_s = _seconds(time, code)
     if signed_s > now_s + SKEW_MAX_S:
         raise Refusal("AccessDenied", f"This URL is not valid before {time}: set the clock of the host that signed it.")
@@ -199,17 +231,28 @@ def _of_query(exchange: Exchange, now_s: float) -> _Claim:
     return claim
 
 
-def _claim(fields: dict[str, str], time: str, payload: str, code: str) -> _Claim:
-    scope = fields.get("Credential", "").split("/")
-    names, signature = fields.get("SignedHeaders", ""), fields.get("Signature", "")
-    is_whole = len(scope) == 5 and scope[4] == "aws4_request" and scope[1] == time[:8] and names and signature
-    if not is_whole or not all(text.isascii() for text in (*scope, names, payload)):
+def _fields_of(header: str) -> tuple[str, str, str]:
+    """Return the credential, the names of the signed headers, and the signature; each may be empty."""
+    fields = dict(_FIELD.findall(header))
+    return fields.get("Credential", ""), fields.get("SignedHeaders", ""), fields.get("Signature", "")
+
+
+@lru_cache(SIGNERS_KEPT)
+def _signer(credential: str, names: str, date: str) -> _Signer | None:
+    access_key, *scope = credential.split("/")
+    is_whole = len(scope) == 4 and scope[0] == date and scope[3] == "aws4_request" and names
+    return _Signer(access_key, "/".join(scope), names) if is_whole and (credential + names).isascii() else None
+
+
+def _claim(credential: str, names: str, signature: str, time: str, payload: str, code: str) -> _Claim:
+    signer = _signer(credential, names, time[:8])
+    if signer is None or not signature or not payload.isascii():
         raise Refusal(
             code,
             "A signature needs SignedHeaders, Signature, and Credential=KEY/DATE/REGION/s3/aws4_request with the date "
             "of the request.",
         )
-    return _Claim(scope[0], scope[2], scope[3], time, names.split(";"), signature, payload)
+    return signer, time, payload, signature
 
 
 def _of_version_2(exchange: Exchange, key_of: KeyOf, now_s: float) -> Caller:
@@ -291,6 +334,7 @@ def _basic_time(http_date: str) -> str:
         return ""
 
 
+@lru_cache(SIGNERS_KEPT)
 def _seconds(time: str, code: str) -> float:
     found = _TIME.fullmatch(time)
     try:

@@ -25,20 +25,21 @@ _TCP_INFO = struct.Struct("=120xQ16xI")
 
 
 class PatientProtocol(asyncio.Protocol):
-    """A base class, before one of uvicorn's protocols: it ends a connection whose client takes no byte for SILENT_S."""
+    """The first base class of a protocol: it ends a connection whose client takes no byte for SILENT_S."""
 
     loop: asyncio.AbstractEventLoop
     transport: asyncio.Transport
-    flow: Any
     client: Any
-    scheme: Any
+    is_encrypted = False
+    is_write_paused = False
     _acked_bytes = 0
     _silent_looks = 0
 
     def connection_made(self, transport: Any) -> None:
         self._socket = transport.get_extra_info("socket")
         super().connection_made(transport)
-        if self.scheme == "https":
+        self.is_encrypted = transport.get_extra_info("sslcontext") is not None
+        if self.is_encrypted:
             self.transport = _ClosedWhenSent(transport, self)  # type: ignore[assignment]
         self._look_later()
 
@@ -46,6 +47,14 @@ class PatientProtocol(asyncio.Protocol):
         self._next_look.cancel()
         self._socket = None  # its descriptor may be reused from now on
         super().connection_lost(exc)
+
+    def pause_writing(self) -> None:
+        self.is_write_paused = True
+        super().pause_writing()
+
+    def resume_writing(self) -> None:
+        self.is_write_paused = False
+        super().resume_writing()
 
     def on_look(self, is_waiting: bool) -> None:
         """Called at intervals, with whether a part of a response waits for the client."""
@@ -65,7 +74,7 @@ class PatientProtocol(asyncio.Protocol):
 
     def _look(self) -> None:
         acked_bytes, unsent_bytes = self.progress()
-        is_waiting = unsent_bytes > 0 or self.flow.write_paused
+        is_waiting = unsent_bytes > 0 or self.is_write_paused
         self._silent_looks = self._silent_looks + 1 if is_waiting and acked_bytes == self._acked_bytes else 0
         self._acked_bytes = acked_bytes
         self.on_look(is_waiting)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from functools import lru_cache
+from typing import NamedTuple
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import login_user
@@ -24,33 +24,47 @@ CLIENTS_MAX = 512
 NAME_CHARACTERS_MAX = 128
 
 
-@dataclass(frozen=True, slots=True)
-class Account:
+class Account(NamedTuple):
     """For whom a client acts. Each token has its own client, so no rights and no cached data pass between two.
 
     user   with the terms of the credential, see `wire/auth/users.py`
     token  with which the client logs in; without one it has the proxy's credentials
     """
 
-    user: str = field(compare=False)
+    user: str
     identity: Identity
-    token: str = field(default="", repr=False)
+    token: str = ""
+
+    def __repr__(self) -> str:
+        return f"Account({self.identity})"  # without the token
 
     @classmethod
     def of(cls, identity: Identity, token: str = "") -> Account:
         """Return the account of a verified user."""
         return cls(user_of(identity), identity, token)
 
-    @classmethod
-    def stated(cls, name: str) -> Account:
+    @staticmethod
+    @lru_cache(CLIENTS_MAX)
+    def stated(name: str) -> Account:
         """Return the account of a name that the cluster believes, outside secure mode."""
-        return cls(name, Identity(name, name))
+        return Account(name, Identity(name, name))
 
 
 class _Client:
     def __init__(self, connecting: asyncio.Task[AsyncFileSystem]) -> None:
         self.connecting = connecting
         self.request_count = 0
+
+    async def __aenter__(self) -> AsyncFileSystem:
+        self.request_count += 1
+        try:
+            return self.connecting.result() if self.connecting.done() else await asyncio.shield(self.connecting)
+        except BaseException:
+            self.request_count -= 1
+            raise
+
+    async def __aexit__(self, *_: object) -> None:
+        self.request_count -= 1
 
 
 class Users:
@@ -62,8 +76,7 @@ class Users:
         self._clients: OrderedDict[Account, _Client] = OrderedDict()
         self._closing: set[asyncio.Task[None]] = set()
 
-    @asynccontextmanager
-    async def client(self, account: Account | None = None) -> AsyncIterator[AsyncFileSystem]:
+    def client(self, account: Account | None = None) -> AbstractAsyncContextManager[AsyncFileSystem, None]:
         """Provide the client of a user, by default the proxy's own.
 
         Raises:  Unavailable: no leader in time.  ResourceExhausted: too many users at once.  InvalidArgument.
@@ -72,12 +85,7 @@ class Users:
         account = account or self.own
         client = self._clients.get(account) or self._add(account)
         self._clients.move_to_end(account)
-        client.request_count += 1
-        try:
-            connecting = client.connecting
-            yield connecting.result() if connecting.done() else await asyncio.shield(connecting)
-        finally:
-            client.request_count -= 1
+        return client
 
     async def close(self) -> None:
         """Close all clients; unfinished files are discarded."""

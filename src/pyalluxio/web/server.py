@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from contextlib import nullcontext
 from typing import Any
 
 import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from pyalluxio.errors import ConfigurationError
-from pyalluxio.proxy.connections import CountedConnection, HttpServer
+from pyalluxio.proxy.credentials import CERTIFICATE_KEY
+from pyalluxio.proxy.slow_readers import PatientProtocol
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.wire.auth.tls import Tls, server_context
 from pyalluxio.wire.server import open_files
-from pyalluxio.wire.server.http2.listening import listening_socket
+from pyalluxio.wire.server.http2.listening import listening_socket, plain_host
+from pyalluxio.wire.server.listener import Listener, Slot
 
 BACKLOG = 128
 CONNECTIONS_MAX = 1024
@@ -39,8 +42,72 @@ def bind(host: str, port: int, key: str) -> socket.socket:
     return listener
 
 
-class _Connection(CountedConnection, H11Protocol):
-    """h11 limits the size of a request's head itself."""
+class _Connection(PatientProtocol, H11Protocol):
+    """A connection that is idle while no request is being answered. h11 limits the size of a request's head.
+
+    The idle time therefore limits how long a request's head may take, and the rest of a body that was refused. It
+    does not begin while the end of a response waits for a slow client.
+    """
+
+    slot: Slot
+    cycle: Any
+    app_state: dict[str, Any]  # each request gets a copy as the `state` of its scope
+
+    def connection_made(self, transport: Any) -> None:
+        super().connection_made(transport)
+        if self.client is not None:
+            self.client = plain_host(self.client[0]), self.client[1]
+        self.slot.attach(transport.abort)
+        if certificate := transport.get_extra_info("peercert"):
+            self.app_state = {**self.app_state, CERTIFICATE_KEY: certificate}  # other connections share the old one
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.slot.release()
+        super().connection_lost(exc)
+
+    def data_received(self, data: bytes) -> None:
+        super().data_received(data)
+        if self.cycle is not None and not self.cycle.response_complete:
+            self.slot.busy()
+
+    def on_response_complete(self) -> None:
+        super().on_response_complete()
+        self.on_look(self.progress()[1] > 0)
+
+    def on_look(self, is_waiting: bool) -> None:
+        if is_waiting:
+            self.slot.busy()
+        elif self.cycle is not None and self.cycle.response_complete:  # otherwise a further request has begun
+            self.slot.idle()
+
+
+class _Server(uvicorn.Server):
+    """Limits its connections, and leaves signals to its process; setting `should_exit` stops it."""
+
+    def __init__(self, config: uvicorn.Config, connections_max: int, idle_s: float) -> None:
+        super().__init__(config)
+        self.capture_signals = nullcontext  # type: ignore[assignment, method-assign]
+        self._connections_max = connections_max
+        self._idle_s = idle_s
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        assert sockets, "the process binds its ports itself"
+        await super().startup([])
+        self._listener = Listener(
+            sockets, self._connection, connections_max=self._connections_max, idle_s=self._idle_s, tls=self.config.ssl
+        )
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        self._listener.close()
+        await super().shutdown()
+
+    def _connection(self, slot: Slot) -> asyncio.Protocol:
+        protocol_class: Any = self.config.http_protocol_class
+        connection: _Connection = protocol_class(
+            config=self.config, server_state=self.server_state, app_state=self.lifespan.state
+        )
+        connection.slot = slot
+        return connection
 
 
 class WebServer:
@@ -58,7 +125,7 @@ class WebServer:
             timeout_graceful_shutdown=int(STOP_TIMEOUT_S),
             ssl_context_factory=None if tls is None else lambda config, default: server_context(tls),
         )
-        self._server = HttpServer(config, min(CONNECTIONS_MAX, open_files.share(DESCRIPTORS_SHARE)), IDLE_S)
+        self._server = _Server(config, min(CONNECTIONS_MAX, open_files.share(DESCRIPTORS_SHARE)), IDLE_S)
         self._listener = listener
         self._task: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None

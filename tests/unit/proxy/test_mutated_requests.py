@@ -39,10 +39,10 @@ def signed_head(signer: Any) -> bytes:
 
 
 def exchange_of(head: bytes) -> Exchange:
-    target, *lines = head.split(b"\n")
-    path, _, query = target.partition(b"?")
-    headers = [(name.lower(), value) for name, _, value in (line.partition(b":") for line in lines)]
-    return Exchange({"method": "PUT", "raw_path": path, "query_string": query, "headers": headers}, None, None, "1")  # type: ignore[arg-type]
+    target, *lines = head.decode("latin-1").split("\n")
+    path, _, query = target.partition("?")
+    headers = {name.lower(): value.strip(" \t") for name, _, value in (line.partition(":") for line in lines)}
+    return Exchange(None, "PUT", path, query, headers)  # type: ignore[arg-type]
 
 
 def meaning_of(exchange: Exchange) -> tuple[object, ...]:

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.client.write.file_writer import AsyncFileWriter
 
+_Piece = TypeVar("_Piece")
+
 T = TypeVar("T")
 
 # A local file of up to this size is read before its copy is created, which can then take a single commit.
@@ -147,20 +149,33 @@ class ClusterRange(Source):
         self._version = version
         self._start, self._end = start, end
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    def pieces(self) -> AsyncGenerator[bytes, None]:
         """Yield the content. Raises FileReplaced if it would be that of another version."""
+        if self._end - self._start <= self._piece_bytes and self._end < self._version.length:
+            return self._read(self._piece_bytes, lambda reader, size: reader.pread(self._start, size))
+        return self._read(self._piece_bytes, lambda reader, size: reader.read(size))
+
+    def views(self, buffer: memoryview) -> AsyncGenerator[memoryview, None]:
+        """As `pieces`, but each piece overwrites the previous one in `buffer`."""
+
+        async def read(reader: AsyncFileReader, size: int) -> memoryview:
+            return buffer[: await reader.readinto(buffer[:size])]
+
+        return self._read(len(buffer), read)
+
+    async def _read(
+        self, piece_bytes: int, read: Callable[[AsyncFileReader, int], Awaitable[_Piece]]
+    ) -> AsyncGenerator[_Piece, None]:
         version, start, end = self._version, self._start, self._end
         if start >= end:
             return
         async with await self._fs.open_file(version.path, status=version, is_checked=True) as reader:
             if len(version.blocks) == 1:
                 reader.open_now()
-            is_single = end - start <= self._piece_bytes and end < version.length
             reader.seek(start)
             reader.expect(end, is_last=True)
-            for at in range(start, end, self._piece_bytes):
-                size = min(self._piece_bytes, end - at)
-                piece = await (reader.pread(at, size) if is_single else reader.read(size))
+            for at in range(start, end, piece_bytes):
+                piece = await read(reader, min(piece_bytes, end - at))
                 if reader.version is not version:
                     _require_same_content(version, reader.version)
                 yield piece

@@ -51,7 +51,6 @@ def run(conf: Configuration) -> int:
     places = [Place(number, listener, name, now_ms) for number, listener in enumerate(listeners)]
     port = listeners[0].getsockname()[1]
     keep_freed_memory()
-    logging.getLogger("uvicorn.error").setLevel(logging.CRITICAL)  # the application logs its own failures
 
     def announce() -> None:
         who = "all local users" if plan.keys is None else f"{len(plan.keys)} access keys"

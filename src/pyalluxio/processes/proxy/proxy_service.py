@@ -99,13 +99,14 @@ async def serve(plan: Plan, place: Place, on_serving: Callable[[], object]) -> N
             guard = Guard(users, plan.keys, verifier, check_interval_s(conf))
         info = partial(_info, conf, place)
         application = Application(users, plan.keys, plan.settings, file_calls, info, names, guard)
-        server = connections.server_of(application, plan.tls)
+        stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, setattr, server, "should_exit", True)
+            asyncio.get_running_loop().add_signal_handler(number, stop.set)
         if place.number == 0:
             on_exit.callback(asyncio.create_task(_send_heartbeats(conf, users, place), name="heartbeats").cancel)
-        on_serving()  # connections wait in the listener's queue
-        await server.serve(sockets=[place.listener])
+        on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)
+        on_serving()
+        await stop.wait()
 
 
 def _info(conf: Configuration, place: Place) -> dict[str, object]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing
 from typing import Any
 from urllib.parse import quote
 
@@ -14,7 +13,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader, check_readable
 from pyalluxio.errors import AccessDenied, AlluxioError, InvalidArgument, StorageUnavailable
 from pyalluxio.proxy import credentials, file_content
-from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.exchange import Exchange, header_lines
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import NotVerified, Refusal
 from pyalluxio.proxy.rest import arguments, statuses, streams
@@ -89,7 +88,7 @@ class FileCalls:
         if call == "write":
             await _answer(exchange, await owner.write(stream_id, user, payload.pieces()))
         elif call == "read":
-            await _stream(exchange, BYTES, owner.read(stream_id, user))
+            await exchange.send_all(200, header_lines(BYTES), owner.read(stream_id, user))
         else:
             await owner.close(stream_id, user)
             await exchange.answer(200)
@@ -116,7 +115,7 @@ async def fail(exchange: Exchange, error: AlluxioError | Refusal) -> None:
 
 async def _of_path(exchange: Exchange, fs: AsyncFileSystem, path: str, call: str, options: dict[str, Any]) -> None:
     if call == "list-status":
-        await _stream(exchange, JSON, _listing(fs, path, options))
+        await exchange.send_all(200, header_lines(JSON), _listing(fs, path, options))
     elif call == "get-status":
         await _answer(exchange, statuses.as_json(await fs.get_status(path, **options)))
     elif call == "exists":
@@ -158,17 +157,8 @@ async def _open(fs: AsyncFileSystem, path: str, user: str, options: dict[str, An
 async def _download(exchange: Exchange, fs: AsyncFileSystem, path: str, user: str) -> None:
     status = await _readable(fs, path, user)
     headers = {**BYTES, "content-disposition": f"attachment; filename*=UTF-8''{quote(status.name, safe='')}"}
-    await file_content.send(exchange, 200, headers, file_content.pieces(fs, status, 0, status.length), status.length)
+    await exchange.send_all(200, header_lines(headers), file_content.views(fs, status, 0, status.length), status.length)
 
 
 async def _answer(exchange: Exchange, content: object) -> None:
     await exchange.answer(200, json.dumps(content, separators=(",", ":")).encode(), JSON)
-
-
-async def _stream(exchange: Exchange, headers: dict[str, str], pieces: AsyncGenerator[bytes, None]) -> None:
-    """Answer with a body of unknown length. After a later error it lacks its last chunk, which clients notice."""
-    async with aclosing(pieces):
-        first = await anext(pieces, b"")
-        await exchange.begin(200, headers)
-        await exchange.send(first)
-        await exchange.send_all(pieces)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import NamedTuple
 
 from pyalluxio import path as paths
@@ -12,6 +13,7 @@ from pyalluxio.proxy.refusal import Refusal
 BOOKKEEPING = ".alluxio_s3_api_metadata"
 KEY_BYTES_MAX = 1024
 _AMAZON_BUCKET = re.compile(r"(?!\d+\.\d+\.\d+\.\d+$)(?!.*(\.\.|\.-|-\.))[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
+_NO_NAMES = frozenset({"", ".", ".."})
 _NOT_TEXT = re.compile("[\0\ud800-\udfff]")
 
 
@@ -30,11 +32,7 @@ class Address(NamedTuple):
     @property
     def bucket_path(self) -> str:
         """The directory of the bucket; as in 2.9, `a:b` stands for `/a/b`. Raises Refusal."""
-        names = self.bucket.split(":")
-        why = problem_of(names) or (f"{BOOKKEEPING} is the proxy's own folder" if names[0] == BOOKKEEPING else "")
-        if why or "/" in self.bucket:
-            raise Refusal("InvalidBucketName", f"Invalid bucket name {self.bucket[:80]!r}: {why or 'it has a slash'}.")
-        return "/" + "/".join(names)
+        return _path_of_bucket(self.bucket)
 
     @property
     def is_folder(self) -> bool:
@@ -43,7 +41,7 @@ class Address(NamedTuple):
     @property
     def path(self) -> str | None:
         """The file, or for a key that ends with a slash the directory; None if there can be none. Raises Refusal."""
-        bucket_path, below = self.bucket_path, self.key.removesuffix("/")
+        bucket_path, below = _path_of_bucket(self.bucket), self.key.removesuffix("/")
         is_valid = len(below) <= paths.CHARACTERS_MAX // 2 and not problem_of(below.split("/"))
         return f"{bucket_path}/{below}" if is_valid else None
 
@@ -61,6 +59,15 @@ class Address(NamedTuple):
         return path
 
 
+@lru_cache(maxsize=64)
+def _path_of_bucket(bucket: str) -> str:
+    names = bucket.split(":")
+    why = problem_of(names) or (f"{BOOKKEEPING} is the proxy's own folder" if names[0] == BOOKKEEPING else "")
+    if why or "/" in bucket:
+        raise Refusal("InvalidBucketName", f"Invalid bucket name {bucket[:80]!r}: {why or 'it has a slash'}.")
+    return "/" + "/".join(names)
+
+
 def require_short_names(path: str, code: str) -> None:
     """Raise Refusal for a path that an under storage in a file system could not take."""
     longest = max(len(name.encode()) for name in path.split("/"))
@@ -72,14 +79,13 @@ def require_short_names(path: str, code: str) -> None:
 
 def problem_of(names: list[str]) -> str:
     """Return why these cannot be the names of a path; empty if they can."""
-    for name in names:
-        if name in ("", ".", ".."):
-            return 'a name between slashes must not be empty, "." or ".."'
-        if _NOT_TEXT.search(name):
-            return "names are UTF-8 without NUL"
-        if why := paths.problem_of_new_name(name):
-            return f"in Alluxio {why}"
-    return ""
+    if not _NO_NAMES.isdisjoint(names):
+        return 'a name between slashes must not be empty, "." or ".."'
+    text = "/".join(names)
+    if _NOT_TEXT.search(text):
+        return "names are UTF-8 without NUL"
+    why = paths.problem_of_new_name(text)
+    return why and f"in Alluxio {why}"
 
 
 def require_amazon_bucket(name: str) -> None:

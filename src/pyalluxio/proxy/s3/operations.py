@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import cache
+from operator import methodcaller
 
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
@@ -61,12 +63,13 @@ _UNSUPPORTED_HEADERS = (
     "x-amz-write-offset-bytes",
     "x-amz-rename-source",
 )
+_is_unsupported = methodcaller("startswith", _UNSUPPORTED_HEADERS)
 
 
 def of(exchange: Exchange, address: Address) -> Operation:
     """Return the operation. Raises Refusal."""
     method, query = exchange.method, exchange.query
-    selectors = sorted(name for name in query if not _is_option(name, method))
+    selectors = sorted(name for name in query if not _is_option(name, method)) if query else []
     if method == "PUT" and selectors == ["partNumber", "uploadId"]:
         selectors = ["uploadId"]
     table = _OF_OBJECT if address.key else _OF_BUCKET if address.bucket else _OF_SERVICE
@@ -77,7 +80,7 @@ def of(exchange: Exchange, address: Address) -> Operation:
         raise Refusal("MethodNotAllowed", f"{method} is not supported for {exchange.raw_path[:80]}.")
     if query.get("versionId", "null") != "null":
         raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
-    unsupported = next((name for name in exchange.headers if name.startswith(_UNSUPPORTED_HEADERS)), None)
+    unsupported = next(filter(_is_unsupported, exchange.headers), None)
     if exchange.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true":
         unsupported = "x-amz-bucket-object-lock-enabled"
     if unsupported is not None:
@@ -85,6 +88,7 @@ def of(exchange: Exchange, address: Address) -> Operation:
     return copying.copy if operation is writing.put and copying.SOURCE in exchange.headers else operation
 
 
+@cache
 def name_of(operation: Operation) -> str:
     """Return the name by which an operation has its access rule, such as `reading.get`."""
     return f"{operation.__module__.rpartition('.')[2]}.{operation.__name__}"

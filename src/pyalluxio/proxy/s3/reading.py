@@ -8,6 +8,7 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
 from pyalluxio.proxy import file_content
+from pyalluxio.proxy.exchange import header_lines
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents
 from pyalluxio.proxy.s3.conditions import Verdict
@@ -53,10 +54,11 @@ async def _send(request: Request, status: FileInfo) -> None:
         headers["content-range"] = f"bytes {start}-{end - 1}/{length}"
     code = 200 if part is None else 206
     if exchange.method == "HEAD":
-        await exchange.answer(code, headers={**headers, "content-length": str(end - start)})
+        exchange.begin(code, header_lines(headers), end - start)
+        await exchange.send(b"", is_last=True)
     else:
-        await file_content.send(
-            exchange, code, headers, file_content.pieces(request.fs, status, start, end), end - start
+        await exchange.send_all(
+            code, header_lines(headers), file_content.views(request.fs, status, start, end), end - start
         )
 
 

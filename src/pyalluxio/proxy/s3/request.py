@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
-from pyalluxio.proxy.exchange import Exchange
+from pyalluxio.proxy.exchange import Exchange, header_lines
 from pyalluxio.proxy.payload import Payload
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, documents, hosts
@@ -142,7 +142,7 @@ class Request:
             if (await asyncio.wait([task], timeout=BLANK_EVERY_S))[0]:
                 await self.answer(tag, task.result())
                 return
-            await exchange.begin(200, documents.HEADERS)
+            exchange.begin(200, header_lines(documents.HEADERS))
             await exchange.send(documents.DECLARATION)
             while not (await asyncio.wait([task], timeout=BLANK_EVERY_S))[0]:
                 await exchange.send(b" ")  # if the client is gone, its next attempt finds the work done

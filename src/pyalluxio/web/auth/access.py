@@ -74,7 +74,7 @@ class Guard:
             with refusals():
                 person = scope[PERSON] = await self._caller(request)
                 self._access.check(RULES.get(path), path, Call(person.identity))
-                async with credentials.while_valid(lambda: self._confirm(request, person), self._interval_s):
+                with credentials.WhileValid(lambda: self._confirm(request, person), self._interval_s):
                     await application(scope, receive, send)
 
         return answer
