@@ -146,6 +146,11 @@ def require_utf8(text: str) -> None:
 _AWKWARD = re.compile(r"[\\\0?\ud800-\udfff]|//|/\.\.?(/|$)|/$")
 
 
+def is_plain(text: str) -> bool:
+    """Return whether a text is a short, valid and canonical path, as nearly all are; it then needs no other check."""
+    return text[:1] == "/" and len(text) <= PARTS_MAX and _AWKWARD.search(text) is None
+
+
 def _is_canonical(text: str) -> bool:
     return text == ROOT or (text.startswith("/") and _AWKWARD.search(text) is None)
 

@@ -63,10 +63,8 @@ at_fork(after_in_child=JITTER.seed)
 
 def now_s() -> float:
     """Return the time of the running event loop, which may be simulated; outside of one, the monotonic clock's."""
-    try:
-        return asyncio.get_running_loop().time()
-    except RuntimeError:
-        return time.monotonic()
+    loop = asyncio._get_running_loop()
+    return time.monotonic() if loop is None else loop.time()
 
 
 def is_retryable(error: AlluxioError, statuses: frozenset[Status] = RETRYABLE) -> bool:

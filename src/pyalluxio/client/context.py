@@ -20,6 +20,7 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
+    from pyalluxio.client.hits import Hits
     from pyalluxio.client.masters.master_client import Advice, MasterClient
     from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
@@ -91,6 +92,7 @@ class Context:
         only_workers:  the `host:port` of those that count; empty: all.
         """
         self.master = master
+        self.loop = asyncio.get_running_loop()
         # `read/fallback.py` replaces these two in a client that may read the under storage itself.
         self.lookups: Lookups = master
         self.file_sources: Callable[[Context, FileInfo, str], Any] | None = None
@@ -119,7 +121,7 @@ class Context:
         """Return the part that a function makes. It is made at its first use, and closed with this context."""
         part = self._parts.get(make)
         if part is None:
-            part = self._parts[make] = make(self)
+            part = self._parts.setdefault(make, make(self))  # another thread may have been faster
         return cast("P", part)
 
     @cached_property
@@ -144,6 +146,13 @@ class Context:
         is_hedging = self._configuration.boolean("alluxio.user.hedging.enabled")
         return self.shared(lambda _: SilentWorkers(self, self._worker_options, is_hedging=is_hedging))
 
+    @cached_property
+    def hits(self) -> Hits:
+        """What asks workers for cached files in place of the leader."""
+        from pyalluxio.client.hits import Hits
+
+        return self.shared(Hits)
+
     @property
     def settings(self) -> Settings:
         """How files are read and written where a path has no defaults of its own."""
@@ -151,7 +160,8 @@ class Context:
 
     def settings_at(self, path: str) -> Settings:
         """Return the settings for one path: those of the longest prefix that has defaults of its own."""
-        return self._settings(self._configuration.path_with_defaults(path))
+        prefix = self._configuration.path_with_defaults(path)
+        return self._settings_at.get(prefix) or self._settings(prefix)
 
     def _settings(self, prefix: str | None) -> Settings:
         found = self._settings_at.get(prefix)

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pyalluxio import path as paths
 from pyalluxio.client import acl as acl_text
 from pyalluxio.client import options
+from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.context import Context
 from pyalluxio.client.file_info import AclEntry, FileInfo, MountPoint, WorkerInfo
 from pyalluxio.client.options import READ_TYPES, WRITE_TYPES, one_of
@@ -33,6 +34,7 @@ from pyalluxio.errors import (
     NotDirectory,
     NotFound,
 )
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, ONLY_WHOLE, OPENS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
@@ -128,6 +130,8 @@ class PathCalls:
     def _path_to_read(self, named: StrPath) -> str:
         """Return a path to read; an invalid one raises FileDoesNotExist, like any other missing path."""
         text = os.fspath(named)
+        if paths.is_plain(text):
+            return text
         self._require_own_cluster(text)
         problem = paths.problem_of_name(text)
         if problem:
@@ -628,33 +632,51 @@ class PathCalls:
         is_checked: bool = False,
         is_whole: bool = False,
     ) -> AsyncFileReader | bytes:
-        """Open a file; with `is_whole`, return the content instead if it comes with the lookup of a new file."""
-        from pyalluxio.client.read.file_reader import check_readable
-
-        path = self._path_to_read(path)
-        kind = self._defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
+        """Open a file, from any thread. With `is_whole`, return the content instead if it comes with the lookup."""
+        context, path, content = self._context, self._path_to_read(path), None
+        kind = context.defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
         prefetched = self.prefetcher.opening(path, kind)
+        if status is not None:
+            if not (is_checked or status.is_directory or status.is_readable_by_all):
+                await on_loop(context.loop)
+                await self.check_access(status.path, "r--")
+        elif prefetched is None or not prefetched.workers:
+            flags, length = (0, DATA_BYTES_MAX) if is_whole else (WITH_STATUS, SMALL_BLOCK_BYTES_MAX)
+            hit = await context.hits.look_up(path, flags | OPENS | ONLY_WHOLE, 0, length, kind)
+            if hit is not None and is_whole and hit.data is not None:
+                return hit.data
+            if hit is not None:
+                status, content = hit.status, hit.data
         if status is None:
-            settings = self._context.settings_at(path)
-            wanted = options.get_status(
-                settings.defaults, for_reading=True, update_timestamps=settings.update_access_time
-            )
-            wanted.willRead, wanted.readsWhole = self._context.reads_at_owners(path), is_whole
-            async with self._naming_files_on_the_way(path):
-                if is_whole and prefetched is None and self._lookups is self._master:
-                    wanted.takesContent = True
-                    answer = await self._master.status_or_worker(path, wanted)
-                    if isinstance(answer, FileInfo):
-                        status = answer
-                    elif (content := await self._looked_up(path, answer, kind)) is not None:
-                        self.prefetcher.looked_up(kind)
-                        return content
-                    wanted.takesContent = False
-                status = status or await self._lookups.get_status(path, wanted)
-        elif not (is_checked or status.is_directory or status.is_readable_by_all):
-            await self.check_access(status.path, "r--")
-        check_readable(status)
-        return self.prefetcher.reader(status, kind, prefetched)
+            await on_loop(context.loop)
+            found = await self._open_at_leader(path, kind, is_whole=is_whole, is_prefetched=prefetched is not None)
+            if isinstance(found, bytes):
+                return found
+            status = found
+        if status.is_directory or not status.is_completed:
+            from pyalluxio.client.read.file_reader import check_readable
+
+            check_readable(status)
+        reader = self.prefetcher.reader(status, kind, prefetched)
+        if content is not None:
+            reader.hold(content)
+        return reader
+
+    async def _open_at_leader(self, path: str, kind: str, *, is_whole: bool, is_prefetched: bool) -> FileInfo | bytes:
+        settings = self._context.settings_at(path)
+        wanted = options.get_status(settings.defaults, for_reading=True, update_timestamps=settings.update_access_time)
+        wanted.willRead, wanted.readsWhole = self._context.reads_at_owners(path), is_whole
+        async with self._naming_files_on_the_way(path):
+            if is_whole and not is_prefetched and self._lookups is self._master:
+                wanted.takesContent = True
+                answer = await self._master.status_or_worker(path, wanted)
+                if isinstance(answer, FileInfo):
+                    return answer
+                if (content := await self._looked_up(path, answer, kind)) is not None:
+                    self.prefetcher.looked_up(kind)
+                    return content
+                wanted.takesContent = False
+            return await self._lookups.get_status(path, wanted)
 
     async def _looked_up(self, path: str, reply: Any, read_type: str) -> bytes | None:
         from pyalluxio.client.read.looked_up import content_of

@@ -54,6 +54,8 @@ class Settings:
     update_access_time: bool = True
     access_precision_ms: int = 86_400_000
     sync_interval_ms: int = -1
+    # A lease does not stand for a comparison with the under storage.
+    uses_leases: bool = True
     target_media: str = ""
 
     @classmethod
@@ -98,6 +100,7 @@ class Settings:
             update_access_time=not conf.boolean("alluxio.user.update.file.accesstime.disabled"),
             access_precision_ms=conf.duration_ms("alluxio.master.file.access.time.update.precision"),
             sync_interval_ms=conf.duration_ms("alluxio.user.file.metadata.sync.interval"),
+            uses_leases=conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0,
             target_media=conf.text_or_none("alluxio.user.file.target.media") or "",
         )
 

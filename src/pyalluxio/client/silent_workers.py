@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Status, Unavailable
-from pyalluxio.hedging.policy import REPLICA_AFTER_S, STORAGE_AFTER_S, Hedges, stuck_after_s
+from pyalluxio.hedging.policy import REPLICA_AFTER_S, SAMPLES_MAX, STORAGE_AFTER_S, Hedges, stuck_after_s
 from pyalluxio.hedging.waits import Wait, Watchdog
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.methods import method
@@ -116,6 +116,9 @@ class SilentWorkers:
         self._workers: dict[WorkerAddress, _Worker] = {}
         self._silent: set[WorkerAddress] = set()
         self.avoided: set[WorkerAddress] = set()
+        # Replies that came too soon to be watched. Any thread counts them, and `_settle_hits` tells `hedges`.
+        self.hit_count = self._paid_hit_count = 0
+        self._sampled_hit_counts: dict[Hashable, int] = {}  # by kind
         self._needed_at_s = context.clock()
 
     # --- choosing workers -------------------------------------------------------------------------------------------
@@ -131,6 +134,13 @@ class SilentWorkers:
     def is_avoided(self, address: WorkerAddress) -> bool:
         """Return whether a worker has lost a hedge, and no probe has found it fast since."""
         if address not in self.avoided:
+            return False
+        self._needed_at_s = self._context.clock()
+        return True
+
+    def is_suspect(self, address: WorkerAddress) -> bool:
+        """Return whether a worker is silent or avoided; from any thread."""
+        if not (self.avoided or self._silent) or (address not in self.avoided and address not in self._silent):
             return False
         self._needed_at_s = self._context.clock()
         return True
@@ -196,10 +206,15 @@ class SilentWorkers:
 
         return self.waiting(path, address, timeout_s).hedged(kind, detour, is_cold=is_cold, is_request=is_repeated)
 
-    def count_without_call(self, kind: Hashable) -> None:
-        """Count a read that needed no call to its worker, so that readers of local files can hedge as well."""
-        self.hedges.record(kind, 0.0)
-        self.hedges.earn()
+    def _settle_hits(self, kind: Hashable, *, is_cold: bool) -> None:
+        """Let the hits so far pay for hedges, and count as quick answers for a wait that asks for cached bytes."""
+        count = self.hit_count
+        self.hedges.earn(count - self._paid_hit_count)
+        self._paid_hit_count = count
+        if not is_cold:
+            for _ in range(min(count - self._sampled_hit_counts.get(kind, 0), SAMPLES_MAX)):
+                self.hedges.record(kind, 0.0)
+            self._sampled_hit_counts[kind] = count
 
     async def close(self) -> None:
         """End the questions that are under way."""
@@ -337,6 +352,7 @@ class WorkerWait(Wait):
     _is_cold = False
     _is_request = False
     _is_watched = False
+    _unwatched_s = 0.0
 
     def __init__(
         self,
@@ -364,12 +380,18 @@ class WorkerWait(Wait):
         """
         if self._workers._is_hedging:
             self._kind, self._find_detour, self._is_cold, self._is_request = kind, find_detour, is_cold, is_request
+            self._workers._settle_hits(kind, is_cold=is_cold)
+        return self
+
+    def after(self, waited_s: float) -> WorkerWait:
+        """Note that the step has been waiting for a while before it is watched."""
+        self.waited_s = self._unwatched_s = waited_s
         return self
 
     def answered(self, now_s: float) -> None:
         if self._kind is not None:
             hedges = self.watchdog.hedges
-            hedges.record(self._kind, now_s - self.began_s)
+            hedges.record(self._kind, now_s - self.began_s + self._unwatched_s)
             if self._is_request:
                 hedges.earn()
                 self._worker.heard_at_s = now_s

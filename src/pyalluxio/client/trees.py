@@ -11,7 +11,6 @@ import os
 import re
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
-from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,7 +20,7 @@ from pyalluxio.client.copy.copy_items import Items
 from pyalluxio.client.copy.copy_plan import Plan
 from pyalluxio.client.copy.copying import Copier
 from pyalluxio.client.copy.file_copy import Advance
-from pyalluxio.client.read.block_batches import BlockBatches
+from pyalluxio.client.read.prefetching import reading_many
 from pyalluxio.errors import InvalidArgument, InvalidPath, IsDirectory, NotDirectory, NotFound, PermissionDenied
 
 if TYPE_CHECKING:
@@ -190,11 +189,12 @@ async def read_many(
 ) -> AsyncGenerator[list[bytes], None]:
     """Yield the content of each file, small ones that are ready together; see `AsyncFileSystem.read_many`."""
     reading: deque[asyncio.Task[bytes]] = deque()
-    waiting, group = iter(files), BlockBatches()
+    waiting = iter(files)
 
     def read_ahead(count_max: int) -> None:
         for file in islice(waiting, max(0, count_max - len(reading))):
-            reading.append(asyncio.ensure_future(group.read(partial(fs.read_bytes, file, read_type=read_type))))
+            with reading_many():
+                reading.append(asyncio.ensure_future(fs.read_bytes(file, read_type=read_type)))
 
     try:
         read_ahead(max(1, parallel))

@@ -32,9 +32,9 @@ from pyalluxio.client.blocking.blocking_files import NewText
 from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local
 from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
-from pyalluxio.client.read import block_batches
 from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler, move_window, off_the_loop
 from pyalluxio.client.read.file_reader import AsyncFileReader
+from pyalluxio.client.read.prefetching import reading_many
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import (
     AlluxioError,
@@ -498,7 +498,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             async with await self.open_reader(self._strip_protocol(path), **options) as file:
                 return await _range(file, start, end, is_alone=True)
 
-        return await block_batches.in_current_group(read)
+        return await read()
 
     async def _prefetch(self, paths: Any, *, ahead: int = 64, read_type: str | None = None) -> Announcement:
         """Announce the files that will be read, in that order; see `pyalluxio.AsyncFileSystem.prefetch`."""
@@ -700,9 +700,9 @@ def _omit(error: OSError) -> None:
 
 
 def batched(path: Any, is_recursive: bool) -> contextlib.AbstractContextManager[None]:
-    """Return the context for a `cat`, in which small files share their calls to a worker if there may be several."""
+    """Return the context for a `cat`, which leads to no guesses if it may name several files."""
     is_many = len(path) > 1 if isinstance(path, list) else has_magic(stringify_path(path))
-    return block_batches.together() if is_many or is_recursive else contextlib.nullcontext()
+    return reading_many() if is_many or is_recursive else contextlib.nullcontext()
 
 
 async def _range(file: AsyncFileReader, start: int | None, end: int | None, *, is_alone: bool) -> bytes:

@@ -78,11 +78,10 @@ class Hedges:
         if self._late_by_kind_s:
             self._late_by_kind_s.clear()
 
-    def earn(self) -> None:
-        """Count an answer towards the budget."""
-        self.answered += 1
-        if self._credit < SAVED_HEDGES_MAX * ANSWERS_PER_HEDGE:
-            self._credit += 1
+    def earn(self, count: int = 1) -> None:
+        """Count answers towards the budget."""
+        self.answered += count
+        self._credit = min(self._credit + count, SAVED_HEDGES_MAX * ANSWERS_PER_HEDGE)
 
     def spend(self) -> bool:
         """Take one hedge from the budget; return False if it has none."""

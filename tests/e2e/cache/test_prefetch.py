@@ -21,7 +21,7 @@ import pytest
 from msgspec.structs import replace
 
 from pyalluxio import AsyncFileSystem, FileSystem
-from pyalluxio.client.read import block_batches, prefetching
+from pyalluxio.client.read import prefetching
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, PermissionDenied, Unimplemented
 from pyalluxio.wire.client.channel import Channel
 from tests.support.e2e import cluster, mounted, proxy
@@ -415,27 +415,15 @@ def test_bad_arguments_and_failing_samplers(site: Site, caplog: pytest.LogCaptur
 # --- many files in one call -------------------------------------------------------------------------------------------
 
 
-@pytest.fixture
-def unhurried(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let batches depend on the reads alone, and not on the speed of the machine."""
-    monkeypatch.setattr(block_batches, "GATHERED_FOR_S", 10.0)
-
-
-@pytest.mark.usefixtures("unhurried")
-def test_many_files_share_their_calls(site: Site) -> None:
+def test_many_files_are_read_in_their_order(site: Site) -> None:
     paths, system = site.paths(), site.fsspec()
     with site.client() as fs:
         assert list(fs.read_many(paths)) == list(map(site.content, paths))
         wait_until(lambda: all(one.blocks[0].locations for one in fs.find(f"{site.top}/small")))
         for read in (lambda: list(fs.read_many(paths, parallel=FILES)), lambda: list(system.cat(paths).values())):
-            site.calls.clear()
             assert read() == list(map(site.content, paths))
-            shares = Counter(one.blocks[0].locations[0].address for one in fs.find(f"{site.top}/small") if one.blocks)
-            batches = sum(-(-count // (FILES // 2)) for count in shares.values())
-            assert site.calls["GetBlocks"] + site.calls["GetBlock"] == batches, "each has up to half of the reads"
 
 
-@pytest.mark.usefixtures("unhurried")
 def test_one_failing_file_does_not_fail_the_others(site: Site) -> None:
     archived, *others = paths = site.paths("archived")
     system = site.fsspec(user_block_read_retry_max_duration="1ms")

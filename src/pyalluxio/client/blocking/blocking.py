@@ -6,7 +6,7 @@
         with fs.open("/a/b") as file:
             print(file.read(5))
 
-One event loop on its own thread does all the work; any thread may call.
+Any thread may call. It reads cached bytes itself; one event loop on its own thread does all other work.
 """
 
 from __future__ import annotations
@@ -282,7 +282,6 @@ class FileSystem:
     update_mount = _blocking(AsyncFileSystem.update_mount)
     mount_table = _blocking(AsyncFileSystem.mount_table)
     reverse_resolve = _blocking(AsyncFileSystem.reverse_resolve)
-    read_bytes = _blocking(AsyncFileSystem.read_bytes)
     write_bytes = _blocking(AsyncFileSystem.write_bytes)  # type: ignore[arg-type]
 
     glob = _blocking(AsyncFileSystem.glob)
@@ -295,6 +294,11 @@ class FileSystem:
     load_here = _iterating(AsyncFileSystem.load_here)
     find = _iterating(AsyncFileSystem.find, AsyncFileSystem._found_pages)
     read_many = _iterating(AsyncFileSystem.read_many, AsyncFileSystem._content_pages)
+
+    def read_bytes(self, path: StrPath, *, read_type: str | None = None, began_s: float | None = None) -> bytes:
+        """Return a whole file; the options are those of `AsyncFileSystem.open_file`."""
+        session, core = self._connected()
+        return session.begin_here(core.read_bytes(path, read_type=read_type))
 
     def prefetch(self, paths: Iterable[StrPath], *, ahead: int = 64, read_type: str | None = None) -> Announcement:
         """Announce the files that this client will read, in that order; workers fetch them shortly before.
@@ -377,7 +381,8 @@ class FileSystem:
 
     def open_file(self, path: StrPath, **wanted: Any) -> FileReader:
         """Open a file for reading without a buffer; it has `pread` for positioned reads by many threads."""
-        return FileReader(self._session, self._run(self._core.open_file(path, **wanted)))
+        session, core = self._connected()
+        return FileReader(session, session.begin_here(core.open_file(path, **wanted)))
 
     def create_file(self, path: StrPath, **wanted: Any) -> FileWriter:
         """Create a file and return its writer; the client combines small writes."""

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import codecs
 import io
+import operator
 import sys
 import warnings
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
-from pyalluxio.client.read.block_reader import writable_view
 from pyalluxio.client.tracebacks import cut, end_at_caller
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.errors import AlluxioError, InvalidArgument
+from pyalluxio.wire.blocks.buffers import writable_view
 
 if TYPE_CHECKING:
     from pyalluxio.client.blocking.session import Session
@@ -85,9 +86,10 @@ class FileReader(io.RawIOBase):
 
     def read(self, size: int | None = -1, /) -> bytes:
         """Return `size` bytes, fewer at the end of the file only; the rest of the file if `size` is negative."""
-        # The base class fills a new buffer and copies it, which takes longer than reading a block's file on this host.
-        data = self._core.next_bytes_now(size) if isinstance(size, int) and size > 0 else None
-        return data or super().read(-1 if size is None else size) or b""
+        # The base class would fill a new buffer, and copy it.
+        count = -1 if size is None else operator.index(size)
+        data = self._core.next_bytes_now(count) if count > 0 else None
+        return data or self._session.begin_here(self._core.read(count))
 
     def readinto(self, buffer: Any) -> int:
         """Fill `buffer`; fewer bytes come at the end of the file only, or for a `BufferedFile`."""
@@ -95,9 +97,9 @@ class FileReader(io.RawIOBase):
         try:
             count = self._core.read_now(view) if view else None
             if needed_bytes is None:
-                return count if count is not None else self._session.run(self._core.readinto(view))
+                return count if count is not None else self._session.begin_here(self._core.readinto(view))
             if count is None:
-                count = self._session.run(self._core.read_some(view, max(needed_bytes, BUFFERED_BYTES_MIN)))
+                count = self._session.begin_here(self._core.read_some(view, max(needed_bytes, BUFFERED_BYTES_MIN)))
             self.needed_bytes = max(0, needed_bytes - count)
             return count
         except AlluxioError as error:
@@ -105,15 +107,15 @@ class FileReader(io.RawIOBase):
             raise
 
     def readall(self) -> bytes:
-        return self._session.run(self._core.read())
+        return self._session.begin_here(self._core.read())
 
     def pread(self, offset: int, count: int) -> bytes:
         """Return `count` bytes from `offset`, fewer at the end only; the position stays."""
         try:
-            # A block file on this host is read in this thread: handing over to the loop's takes longer than that.
+            # A block file on this host is read in less time than a coroutine takes.
             if 0 <= count <= self._core.length - offset and (data := self._core.bytes_now(offset, count)) is not None:
                 return data
-            return self._session.run(self._core.pread(offset, count))
+            return self._session.begin_here(self._core.pread(offset, count))
         except AlluxioError as error:
             cut(error)
             raise
@@ -122,13 +124,13 @@ class FileReader(io.RawIOBase):
         """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. The position stays."""
         view = writable_view(buffer)
         count = self._core.pread_now(offset, view) if view else None
-        return count if count is not None else self._session.run(self._core.pread_into(offset, view))
+        return count if count is not None else self._session.begin_here(self._core.pread_into(offset, view))
 
     def close(self) -> None:
         if not self.closed:
             super().close()
             if not self._session.is_closed:
-                self._session.run(self._core.close())
+                self._session.begin_here(self._core.close())
 
     def __del__(self) -> None:
         if not self.closed:
@@ -228,7 +230,7 @@ class BufferedFile(io.BufferedReader):
     """What `open` returns for reading."""
 
     def __init__(self, raw: FileReader) -> None:
-        super().__init__(raw, READ_BUFFER_BYTES)
+        super().__init__(raw, min(READ_BUFFER_BYTES, max(BUFFERED_BYTES_MIN, raw.opened_bytes + 1)))
         self._file = raw
         raw.needed_bytes = 0
         self._opened_bytes = raw.opened_bytes

@@ -10,6 +10,7 @@ from collections.abc import Coroutine
 from concurrent.futures import CancelledError
 from typing import Any, ClassVar, Generic, TypeVar
 
+from pyalluxio.client.callers_thread import continued
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.portable import IS_WINDOWS, at_fork
 from pyalluxio.wire.client import grpc_after_fork
@@ -132,6 +133,17 @@ class Session:
     def end(self) -> None:
         """Refuse all further calls."""
         self._is_ended = True
+
+    def begin_here(self, work: Coroutine[Any, Any, R]) -> R:
+        """As `run`, for a coroutine that works from any thread: it stays in this one for as long as it can."""
+        if self._is_ended or self._process_id != os.getpid():
+            return self.run(work)  # which refuses it
+        try:
+            work.send(None)
+        except StopIteration as end:
+            result: R = end.value
+            return result
+        return self.run(continued(work))
 
     def run(self, work: Coroutine[Any, Any, R]) -> R:
         """Run a coroutine on the loop and return its result.

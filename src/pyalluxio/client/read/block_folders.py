@@ -18,7 +18,9 @@ itself.
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections import Counter, defaultdict
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client.read.block_reader import LocalBlockReader
@@ -43,11 +45,15 @@ UNREPORTED_MAX = 20_000
 
 
 class BlockFolders:
-    """The folders that one client knows; used on its event loop."""
+    """The folders that one client knows. `open`, and closing its files, work in any thread."""
 
     def __init__(self, context: Context) -> None:
         self._channel = context.channel
-        self._count = context.moved.read
+        self._context = context
+        self._moved = context.moved  # made before this, so it is closed after it
+        self._lock = threading.RLock()  # of the counts
+        self._uncounted_bytes = 0  # read from the files of workers that do not count them
+        self._is_report_due = self._is_closed = False
         self._clock = context.clock
         self._known: dict[WorkerAddress, dict[str, float]] = {}  # by folder, until when
         self._sockets: dict[WorkerAddress, DescriptorClient] = {}
@@ -129,72 +135,91 @@ class BlockFolders:
         folders = self._known.get(address)
         if not folders or (self._open_bytes + block.length > OPEN_BYTES_MAX and not is_brief):
             return None
-        unreported = self._unreported.setdefault(address, set())
-        if len(unreported) >= UNREPORTED_MAX:
+        if len(self._unreported.get(address, ())) >= UNREPORTED_MAX:
             return None
         now_s = self._clock()
         for folder, until_s in list(folders.items()):
             if until_s < now_s:
-                del folders[folder]
                 continue
             try:
-                return self._reader(address, f"{folder}/{block.block_id}", block, unreported)
+                return self._reader(address, f"{folder}/{block.block_id}", block)
             except OSError:
                 continue  # in another folder, or evicted
         return None
 
-    def _reader(
-        self, address: WorkerAddress, path: str, block: BlockInfo, unreported: set[int]
-    ) -> LocalBlockReader | None:
+    def _reader(self, address: WorkerAddress, path: str, block: BlockInfo) -> LocalBlockReader | None:
         reader = LocalBlockReader(None, path, block.block_id, self._count)
         self._watch(address, reader, block.length)
         if reader.length_bytes < block.length:  # a power failure may have cut it: the worker looks after that
             reader.close_now()
             return None
-        unreported.add(block.block_id)
+        with self._lock:
+            self._unreported.setdefault(address, set()).add(block.block_id)
+            self._report_soon()
         return reader
 
     def _watch(self, address: WorkerAddress, reader: LocalBlockReader, unlocked_bytes: int) -> None:
         """Report the reads of a file until it is closed; `unlocked_bytes` count as open for so long."""
 
         def closed(read_bytes: int) -> None:
-            self._open_bytes -= unlocked_bytes
-            if self._readers.pop(reader, None) is None:
-                self._count(read_bytes)
-            else:
-                self._count_for(address, reader.block_id, read_bytes)
+            with self._lock:
+                self._open_bytes -= unlocked_bytes
+                if self._readers.pop(reader, None) is None:
+                    self._count(read_bytes)
+                elif read_bytes:
+                    self._read_bytes[address][reader.block_id] += read_bytes
 
         reader.count = closed
-        self._open_bytes += unlocked_bytes
-        if address in self._counting:
-            self._readers[reader] = address
-        if self._reporting is None or self._reporting.done():
-            self._reporting = asyncio.ensure_future(self._report_later())
+        with self._lock:
+            self._open_bytes += unlocked_bytes
+            if address in self._counting:
+                self._readers[reader] = address
+            self._report_soon()
 
-    def _count_for(self, address: WorkerAddress, block_id: int, read_bytes: int) -> None:
-        if read_bytes:
-            self._read_bytes[address][block_id] += read_bytes
-            self._count(read_bytes, is_counted_by_worker=True)
+    def _count(self, read_bytes: int) -> None:
+        with self._lock:
+            self._uncounted_bytes += read_bytes
+            self._report_soon()
+
+    def _report_soon(self) -> None:
+        def begin() -> None:
+            if not self._is_closed:
+                self._reporting = asyncio.ensure_future(self._report_later())
+
+        if not self._is_report_due:
+            self._is_report_due = True
+            with suppress(RuntimeError):  # the loop has ended
+                self._context.loop.call_soon_threadsafe(begin)
 
     async def close(self) -> None:
         """Report the rest."""
+        self._is_closed = True
         for address in list(self._sockets):
             self._forget_socket(address)
         if self._reporting is not None:
             self._reporting.cancel()
             await asyncio.wait({self._reporting})
-            await self._report()
+        await self._report()
 
     async def _report_later(self) -> None:
-        while any(self._unreported.values()) or self._readers or self._read_bytes:
+        while True:
             await asyncio.sleep(REPORT_AFTER_S)
             await self._report()
+            with self._lock:
+                if not (self._unreported or self._readers or self._read_bytes or self._uncounted_bytes):
+                    self._is_report_due = False
+                    return
 
     async def _report(self) -> None:
-        for reader, address in self._readers.items():
-            self._count_for(address, reader.block_id, reader.take_read_bytes())
-        unreported, self._unreported = self._unreported, {}
-        read_bytes, self._read_bytes = self._read_bytes, defaultdict(Counter)
+        with self._lock:
+            for reader, address in self._readers.items():
+                if count := reader.take_read_bytes():
+                    self._read_bytes[address][reader.block_id] += count
+            unreported, self._unreported = self._unreported, {}
+            read_bytes, self._read_bytes = self._read_bytes, defaultdict(Counter)
+            uncounted_bytes, self._uncounted_bytes = self._uncounted_bytes, 0
+        self._moved.read(uncounted_bytes)
+        self._moved.read(sum(counts.total() for counts in read_bytes.values()), is_counted_by_worker=True)
         addresses = {*read_bytes, *(address for address, ids in unreported.items() if ids)}
         await asyncio.gather(
             *(self._report_to(each, unreported.get(each, set()), read_bytes[each]) for each in addresses)

@@ -1,4 +1,4 @@
-"""The calls that read one block from one worker: GetBlock, the stream of ReadBlock, and OpenLocalBlock for its file.
+"""The gRPC calls that read one block: OpenLocalBlock for its file, and GetBlock and ReadBlock if there is no read link.
 
 A remote stream: the first request names block, offset and length; the worker answers with chunks and waits once too
 many are not acknowledged; the client half-closes when it has enough, and the worker then ends the call with OK.
@@ -9,15 +9,12 @@ Our workers send a checksum with each chunk, and a chunk that fails it is not re
 from __future__ import annotations
 
 import asyncio
-import io
 import logging
 import os
 import threading
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from pyalluxio.client.read import block_batches
 from pyalluxio.errors import (
     AlluxioError,
     BlockDoesNotExist,
@@ -27,7 +24,6 @@ from pyalluxio.errors import (
     Status,
     Unavailable,
 )
-from pyalluxio.portable import IS_LINUX
 from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, Mismatch, chunk_checksum, stored_checksums
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
@@ -46,8 +42,6 @@ ACKNOWLEDGE_BYTES = 2 << 20
 
 CLOSE_TIMEOUT_S = 5.0
 
-# glibc maps a buffer of this size anew each time, whereas it reuses the memory of smaller ones.
-HUGE_PAGES_FROM_BYTES = 32 << 20
 
 _T = TypeVar("_T")
 
@@ -125,31 +119,33 @@ async def get_block(channel: Channel, what: ReadRange, timeout_s: float) -> byte
               Unavailable: the bytes were damaged on their way.
     """
     try:
-        if (group := block_batches.CURRENT.get()) is not None:
-            response = await group.get_block(channel, what.message(), timeout_s)
-        else:
-            response = await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)
+        response = await channel.unary(method(SMALL_BLOCKS, "GetBlock"), what.message(), timeout_s)
     except Cancelled as error:  # the worker has stopped
         raise Unavailable(str(error)) from error
     data: bytes = response.chunk.data
     if response.HasField("chunkChecksum"):
         _require_intact(what, what.offset, data, response.chunkChecksum)
     if len(data) != what.length:
-        raise _ended_early(what, what.offset + len(data))
+        raise ended_early(what, what.offset + len(data))
     return data
 
 
 def _require_intact(what: ReadRange, at: int, data: bytes | memoryview, checksum: int) -> None:
     if chunk_checksum(data) != checksum:
-        message = (
-            f"Bytes {at} to {at + len(data)} of block {what.block_id} were damaged on their way from the worker. "
-            "If this recurs, check the network and the memory of both hosts."
-        )
-        log.warning("%s", message)  # the caller reads them again, and would hide it
-        raise Unavailable(message)
+        raise damaged_on_the_way(what, at, at + len(data))
 
 
-def _ended_early(what: ReadRange, at: int) -> OutOfRange:
+def damaged_on_the_way(what: ReadRange, begin: int, end: int) -> Unavailable:
+    """Log and return the error for bytes that were right when they left their worker."""
+    message = (
+        f"Bytes {begin} to {end} of block {what.block_id} were damaged on their way from the worker. "
+        "If this recurs, check the network and the memory of both hosts."
+    )
+    log.warning("%s", message)  # the caller reads them again, and would hide it
+    return Unavailable(message)
+
+
+def ended_early(what: ReadRange, at: int) -> OutOfRange:
     return OutOfRange(
         f"Block {what.block_id} ended at byte {at}, before {what.offset + what.length}: the file changed meanwhile, or "
         "the worker's replica is damaged."
@@ -212,7 +208,7 @@ class RemoteBlockReader:
             raise DeadlineExceeded(f"No data of block {self._what.block_id} came for {self._timeout_s:g} s.") from None
         if frame is None:
             self._is_ended = True
-            raise _ended_early(self._what, self._received)
+            raise ended_early(self._what, self._received)
         self._received += len(data)
         if checksum is None and self._received < end and self._received - self._acknowledged >= ACKNOWLEDGE_BYTES:
             self._acknowledged = self._received
@@ -450,40 +446,3 @@ class LocalBlockReader:
         except BaseException:
             self._stream.cancel()
             raise
-
-
-class _Blank(io.BytesIO):
-    def __del__(self) -> None:
-        """Do not close it: after a failed read, the error's frames may still have views, and Python 3.13 complains."""
-
-
-def blank(size_bytes: int) -> io.BytesIO:
-    """Return a buffer to fill by `getbuffer`, whose `getvalue` then copies nothing.
-
-    The copy of a bytearray would take several times as long as reading a cached file.
-    """
-    content = _Blank(bytes(size_bytes))
-    if IS_LINUX and size_bytes >= HUGE_PAGES_FROM_BYTES:
-        with content.getbuffer() as view:
-            _prefer_huge_pages(view)
-    return content
-
-
-def _prefer_huge_pages(view: memoryview) -> None:
-    """Ask for huge pages, as numpy does: the faults of small ones take longer than reading and verifying the bytes."""
-    with suppress(ImportError, AttributeError, OSError):  # it is only advice, which not every system takes
-        import ctypes
-        import mmap
-
-        address = ctypes.addressof(ctypes.c_char.from_buffer(view))
-        skipped = -address % mmap.PAGESIZE
-        length = (len(view) - skipped) // mmap.PAGESIZE * mmap.PAGESIZE
-        ctypes.CDLL(None).madvise(ctypes.c_void_p(address + skipped), ctypes.c_size_t(length), mmap.MADV_HUGEPAGE)
-
-
-def writable_view(buffer: Any) -> memoryview:
-    """Return the bytes of a caller's buffer, of any type and shape. Raises TypeError: they cannot be filled."""
-    view = memoryview(buffer)
-    if view.readonly or not view.c_contiguous:
-        raise TypeError(f"Cannot read into this {type(buffer).__name__}: it must be writable and C-contiguous.")
-    return view.cast("B") if view.nbytes else memoryview(bytearray())

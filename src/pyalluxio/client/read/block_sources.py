@@ -6,12 +6,13 @@ A source reads one range once, and raises an error if it cannot. It neither retr
 
 from __future__ import annotations
 
+import asyncio
 from abc import ABC, abstractmethod
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from pyalluxio.client.policy import Source, SourceKind
 from pyalluxio.client.read.block_folders import BlockFolders
@@ -20,10 +21,15 @@ from pyalluxio.client.read.block_reader import (
     LocalBlockReader,
     ReadRange,
     RemoteBlockReader,
+    damaged_on_the_way,
+    ended_early,
     get_block,
 )
-from pyalluxio.errors import AlluxioError, InvariantViolated, Status, Unavailable, Unimplemented
+from pyalluxio.errors import AlluxioError, Cancelled, InvariantViolated, Status, Unavailable, Unimplemented
+from pyalluxio.obs.request_id import current_id, new_id
+from pyalluxio.wire.blocks.read_frames import BLOCK, CHECKED, DATA_BYTES_MAX, request
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.links.read_link import Damaged, LinkFailed, ReadLink
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -40,7 +46,7 @@ NOTHING = memoryview(b"")
 # What a source waits for: a stream, the first bytes of its range, further ones, a block's file, the end of a stream.
 CONNECT, FIRST, NEXT, FILE, CLOSE = "connect", "first", "next", "file", "close"
 # Wraps each wait for a worker, given what it is for and how many bytes. It may end the wait with Unavailable, or with
-# Overtaken, whose result is another source and its first bytes; see `FileSources._watch`.
+# Overtaken, whose result is another source and its first bytes; see `FileSources.watch`.
 Watch = Callable[[str, int], AbstractContextManager[object]]
 
 
@@ -59,7 +65,7 @@ class BlockSource(ABC):
     # Identifies the place in the set of those that have failed.
     name: Hashable
     # Whether the source has `read_into`, which saves a copy.
-    fills_buffers: ClassVar[bool] = False
+    fills_buffers = False
     # Whether it stands in for a worker that is late. It caches nothing, and may end before the range does.
     is_detour = False
 
@@ -98,9 +104,10 @@ class Workers(Protocol):
 class WorkerSource(BlockSource):
     """A worker sends the range, from its own replica or from the under storage.
 
-    A small range of a replica takes one GetBlock call, since setting up a stream takes longer than these bytes need to
-    arrive. So does a small part of a stored block, whose pages the worker may have, and a small block of a bucket,
-    which is cached after the reply. Every other range is a ReadBlock stream.
+    That is one request on a read link. If the link breaks or delivers damaged bytes, the rest is requested once more,
+    and the worker then verifies and mends what it sends.
+
+    Without a link it is a ReadBlock stream, or one GetBlock call for a small range that needs no commit.
     """
 
     def __init__(
@@ -114,48 +121,112 @@ class WorkerSource(BlockSource):
         self.watch = watch
         self.is_ahead = False  # then `open` must not wait for the bytes, as GetBlock does
         self._step = FIRST
+        self._link: ReadLink | None = None
+        self._flags = self._received_bytes = 0  # of its request
         self._stream: RemoteBlockReader | None = None
         self._reply = NOTHING  # of GetBlock
 
     @property
     def is_streaming(self) -> bool:
         """Whether `close` has to wait for the worker."""
-        return self._stream is not None
+        return self._stream is not None or (self._link is not None and not self._link.has_ended)
 
     async def open(self) -> None:
+        channel, what, done = self._workers.channel(self.place.address), self.what, self._received_bytes
+        rest = what._replace(offset=what.offset + done, length=what.length - done)
+        link = self._link = channel.idle_link()
+        if link is None and (channel.has_read_links or not channel.is_authenticated):
+            with self.watch(CONNECT, 0):
+                link = self._link = await channel.read_link()
+        self.fills_buffers = link is not None
+        if link is None:
+            await self._call(channel, rest)
+            return
+        link.timeout_s, name = self._timeout_s, (current_id() or new_id()).encode()
+        subject = rest.message().SerializeToString()
+        try:
+            await link.ask(request(BLOCK, self._flags, rest.block_id, rest.offset, rest.length, subject, name))
+        except LinkFailed as failure:
+            await self._ask_again(failure)
+
+    async def _call(self, channel: Channel, what: ReadRange) -> None:
         workers, address = self._workers, self.place.address
-        channel = workers.channel(address)
-        is_small = self.what.length <= SMALL_BLOCK_BYTES_MAX and (
-            self.place.kind is not SourceKind.UFS or _is_part(self.what) or _is_whole_in_bucket(self.what)
+        is_small = what.length <= SMALL_BLOCK_BYTES_MAX and (
+            self.place.kind is not SourceKind.UFS or _is_part(what) or _is_whole_in_bucket(what)
         )
         if is_small and not self.is_ahead and address not in workers.only_streams:
             try:
-                with self.watch(FIRST, self.what.length):
-                    self._reply = memoryview(await get_block(channel, self.what, self._timeout_s))
+                with self.watch(FIRST, what.length):
+                    self._reply = memoryview(await get_block(channel, what, self._timeout_s))
                     return
             except Unimplemented:
                 workers.only_streams.add(address)
         with self.watch(CONNECT, 0):
-            self._stream = await RemoteBlockReader.open(channel, self.what, self._timeout_s)
+            self._stream = await RemoteBlockReader.open(channel, what, self._timeout_s)
+
+    async def _ask_again(self, failure: LinkFailed) -> None:
+        self._release_link()
+        if self._flags & CHECKED:
+            begin, end = self.what.offset + self._received_bytes, self.what.offset + self.what.length
+            raise damaged_on_the_way(self.what, begin, end) if isinstance(failure, Damaged) else failure
+        self._flags = CHECKED
+        await self.open()
 
     async def read(self, size: int) -> memoryview:
+        if self._link is not None:
+            view = memoryview(bytearray(min(self.what.length - self._received_bytes, DATA_BYTES_MAX)))
+            if count := await self.read_into(view):
+                return view[:count]
         if self._stream is None:
             reply, self._reply = self._reply, NOTHING
             return reply
         if self._stream.is_complete:
             return NOTHING
-        step, self._step = self._step, NEXT
-        with self.watch(step, min(self.what.length, self.what.chunk_bytes)):
+        with self._next_wait():
             return await self._stream.next_chunk() or NOTHING
 
+    async def read_into(self, view: memoryview) -> int:
+        what = self.what
+        while (link := self._link) is not None and self._received_bytes < what.length:
+            try:
+                with self._next_wait():
+                    count = await link.fill(view[: what.length - self._received_bytes])
+            except LinkFailed as failure:
+                await self._ask_again(failure)
+                continue
+            except Cancelled as error:  # the worker has stopped
+                raise Unavailable(str(error)) from error
+            if not count:
+                raise ended_early(what, what.offset + self._received_bytes)
+            self._received_bytes += count
+            return count
+        return 0
+
+    def _next_wait(self) -> AbstractContextManager[object]:
+        step, self._step = self._step, NEXT
+        return self.watch(step, min(self.what.length, self.what.chunk_bytes))
+
     async def close(self) -> None:
-        if self._stream is not None:
-            with suppress(Unavailable), self.watch(CLOSE, 0):
-                await self._stream.close()
+        try:
+            if self.is_streaming:
+                with suppress(AlluxioError, TimeoutError), self.watch(CLOSE, 0):
+                    if self._link is not None:
+                        async with asyncio.timeout(CLOSE_TIMEOUT_S):
+                            await self._link.finish(stops=self._received_bytes < self.what.length)
+                    elif self._stream is not None:
+                        await self._stream.close()
+        finally:
+            self._release_link()
 
     async def abort(self) -> None:
+        self._release_link()
         if self._stream is not None:
             self._stream.cancel()
+
+    def _release_link(self) -> None:
+        link, self._link = self._link, None
+        if link is not None:
+            link.release()
 
 
 def _is_part(what: ReadRange) -> bool:
@@ -252,13 +323,14 @@ class OpenBlockFiles:
         self._is_closed = False
 
     def open_now(self, block: BlockInfo) -> bool:
-        """Open a block in a known folder of any worker that has it, without a call; return whether that worked."""
-        for location in () if self._promote else block.locations:
+        """Open a block in a known folder of any worker that has it, from any thread; return whether that worked."""
+        for location in () if self._promote or len(self.by_offset) >= LOCAL_BLOCKS_OPEN_MAX else block.locations:
             file = self._context.shared(BlockFolders).open(location.address, block)
             if file is not None:
-                self._context.silent.count_without_call((FILE, 0, 0))
-                self.by_offset[block.offset] = file
-                return True
+                self._context.silent.hit_count += 1
+                if self.by_offset.setdefault(block.offset, file) is not file or self._is_closed:
+                    file.close_now()
+                return not self._is_closed
         return False
 
     async def open(self, worker: WorkerAddress, block: BlockInfo, watch: Watch) -> LocalBlockReader:
@@ -275,7 +347,7 @@ class OpenBlockFiles:
             file = await self._ask_for(worker, block, watch, is_brief=is_brief)
             is_brief = is_brief and file not in self._locked_by
         else:
-            self._context.silent.count_without_call((FILE, 0, 0))
+            self._context.silent.hit_count += 1
         await self._keep(file, block, is_brief=is_brief)
         return file
 
@@ -316,9 +388,9 @@ class OpenBlockFiles:
             await self._close(file)
             return
         files = self.by_offset
-        raced = files.pop(block.offset, None)
-        files[block.offset] = file
-        if raced is not None:
+        raced, files[block.offset] = files.setdefault(block.offset, file), file
+        files.move_to_end(block.offset)
+        if raced is not file:
             await self._close(raced)
         while len(files) > LOCAL_BLOCKS_OPEN_MAX:
             await self._close(files.popitem(last=False)[1])

@@ -111,6 +111,10 @@ class BlockRead:
             self.is_optional = False
         self.source = source
 
+    def continue_with(self, source: BlockSource, data: memoryview) -> None:
+        """Take over a hedge that has won, and its first bytes."""
+        self.source, self._pending = source, data[: self.end - self.offset]
+
     async def read(self, size_max: int) -> memoryview:
         """Return the next 1 to `size_max` bytes; the read must not be done."""
         if not self._pending:
@@ -166,17 +170,15 @@ class BlockRead:
                     await source.open()
                 if not size:
                     return 0
-                if view is not None and source.fills_buffers:
-                    if count := await source.read_into(view):
-                        self.offset += count
-                        return count
-                elif data := await source.read(size):
+                if view is not None and source.fills_buffers and (count := await source.read_into(view)):
+                    self.offset += count
+                    return count
+                if (view is None or not source.fills_buffers) and (data := await source.read(size)):
                     self._pending = data[: self.end - self.offset]
                     return 0
                 await self.abort()  # the source was closed without any fault
             except Overtaken as overtaken:
-                self.source, data = overtaken.result
-                self._pending = data[: self.end - self.offset]
+                self.continue_with(*overtaken.result)
                 assert source is not None, "only a source's waits are hedged"
                 await source.abort()
                 return 0

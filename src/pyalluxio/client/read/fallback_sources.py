@@ -96,7 +96,7 @@ class FallbackSources(FileSources):
         self._checked_failures = 0
 
     async def choose(self, read: BlockRead) -> BlockSource:
-        if self._is_closed:
+        if self.is_closed:
             raise InvalidArgument(f"{self.status.path} is closed.")
         if self._may_return and not self._presence.is_away:
             await self._return_to_cluster()
@@ -110,7 +110,7 @@ class FallbackSources(FileSources):
         is_open = read.may_open_file and read.block.offset in self.files.by_offset
         if is_open or not self.status.is_persisted or STORAGE in self.failed:
             return False
-        if context.clock() - self._status_at_s > self._settings.status_expires_s:
+        if context.clock() > self.expires_at_s:
             await self._refresh()
         with contextlib.suppress(MastersAway):
             await self._presence.answer(context.workers)

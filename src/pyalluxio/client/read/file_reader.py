@@ -1,9 +1,9 @@
 """An open file: its position, and the calls that read from it.
 
-Every read is split into ranges of blocks, and `failover.BlockRead` gets their bytes. `read_ahead` chooses the ranges of
-sequential reads, so that a worker can send ahead. A positioned read has its own, unless it continues earlier ones in a
-block that is not cached, or its caller lets `runs` join it with its neighbours. Bytes that need no waiting, in an open
-block file or already received, are returned at once.
+Every read is split into ranges of blocks. `cached_blocks.py` gets those that are hits, in the caller's thread, so the
+reads and `close` work from any thread (`client/callers_thread.py`). `failover.BlockRead` gets the others, on the event
+loop. `read_ahead` chooses the ranges of sequential reads. A positioned read has its own, unless it continues earlier
+ones in a block that is not cached, or its caller lets `runs` join it with its neighbours.
 
 A file that is replaced before any of it was returned is read in its new version. After that, reading it fails.
 """
@@ -11,17 +11,21 @@ A file that is replaced before any of it was returned is read in its new version
 from __future__ import annotations
 
 import io
+import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from pyalluxio.client.read.block_reader import LocalBlockReader, blank, writable_view
+from pyalluxio.client.callers_thread import on_loop
+from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.read.block_sources import NOTHING
+from pyalluxio.client.read.cached_blocks import CachedBlocks
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
 from pyalluxio.client.read.read_ahead import NEVER, ReadAhead
 from pyalluxio.client.read.runs import Runs
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
+from pyalluxio.wire.blocks.buffers import blank, writable_view
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -55,6 +59,10 @@ class AsyncFileReader:
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         self._context = context
         self._sources: FileSources = (context.file_sources or FileSources)(context, status, read_type)
+        self._cached = CachedBlocks(context, self._sources)
+        self._held_content: bytes | None = None
+        self._has_used_loop = False
+        self._version_lock = threading.RLock()  # no read begins while the version changes
         self._position = 0
         self._from_end: int | None = None  # the position, if the caller counted it from the end
         self._caller_knows_length = False  # so it may compute positions with it
@@ -115,6 +123,9 @@ class AsyncFileReader:
 
     async def read(self, count: int = -1) -> bytes:
         """Return exactly `count` bytes, fewer only at the end of the file; the rest of the file if negative."""
+        if (held := self._held(self._position, NEVER if count < 0 else count)) is not None:
+            self._position += len(held)
+            return held
         if count < 0 and not self._position and self._from_end is None and _is_small_and_cached(self._sources.status):
             whole = await self._begin(partial(self._pread, 0, NEVER))  # one request, with nothing to read ahead
             self._position = len(whole)
@@ -150,9 +161,7 @@ class AsyncFileReader:
         async def read() -> int:
             if self._position >= self.version.length or not view:
                 return 0
-            count = await self._in_sequence.fill(self._position, view, needed_bytes)
-            self._position += count
-            return count
+            return await self._fill_some(view, needed_bytes)
 
         return await self._in_order(read, len(view))
 
@@ -212,8 +221,13 @@ class AsyncFileReader:
 
     async def close(self) -> None:
         """Close the streams and files on the workers."""
-        self._is_closed = True
-        await self._release(self._sources)
+        self._is_closed, self._held_content = True, None
+        self._cached.close()
+        if self._has_used_loop or self._cached.was_overtaken or self._sources.steps is not None:
+            await self._to_loop()
+            await self._release(self._sources)
+        else:
+            await self._sources.close()
 
     async def _release(self, sources: FileSources) -> None:
         in_sequence, in_ranges, self._in_ranges = self._in_sequence, self._in_ranges, None
@@ -237,6 +251,16 @@ class AsyncFileReader:
         await self.close()
 
     # --- without waiting --------------------------------------------------------------------------------------------
+
+    def hold(self, content: bytes) -> None:
+        """Take all of the file, which has come with its status."""
+        self._held_content, self._cached.received = content, (content, 0)
+
+    def _held(self, offset: int, count: int) -> bytes | None:
+        if (content := self._held_content) is None:
+            return None
+        self._has_begun = True
+        return content[offset : offset + min(count, len(content))]
 
     def read_now(self, view: memoryview) -> int | None:
         """Fill `view` from the position and advance it, under the conditions of `pread_now`."""
@@ -300,10 +324,11 @@ class AsyncFileReader:
 
     def can_open_at(self, offset: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
-        return self._sources.can_open_at(offset)
+        return self._held_content is None and self._sources.can_open_at(offset)
 
     async def open_at(self, offset: int) -> None:
         """Try to open the file of the block that holds a byte, for `pread_now` and `bytes_now`."""
+        await self._to_loop()
         await self._sources.open_at(offset)
 
     # --- one version ------------------------------------------------------------------------------------------------
@@ -338,7 +363,8 @@ class AsyncFileReader:
 
         fits  returns whether the result may come from a version of that length
         """
-        self._reads += 1
+        with self._version_lock:
+            self._reads += 1
         try:
             try:
                 result = await read()
@@ -351,7 +377,8 @@ class AsyncFileReader:
             self._has_begun = True
             return result
         finally:
-            self._reads -= 1
+            with self._version_lock:
+                self._reads -= 1
 
     async def _open_again(self, replaced: FileReplaced) -> None:
         """Continue with the version that the path refers to now.
@@ -362,14 +389,17 @@ class AsyncFileReader:
             raise replaced
         check_readable(replaced.now)
         position = 0 if self._from_end is None else replaced.now.length + self._from_end
-        # While the master was asked, another task may have begun to read the old version.
-        if position < 0 or self._has_begun or self._reads > 1 or self._is_closed:
-            raise replaced
-        if self._caller_knows_length and replaced.now.length != self.version.length:
-            self._outdated = replaced
-        self._position = position
-        new_sources = self._context.file_sources or FileSources
-        old, self._sources = self._sources, new_sources(self._context, replaced.now, self._sources.read_type)
+        with self._version_lock:
+            # While the master was asked, another read of the old version may have begun.
+            if position < 0 or self._has_begun or self._reads > 1 or self._is_closed or self._held_content:
+                raise replaced
+            if self._caller_knows_length and replaced.now.length != self.version.length:
+                self._outdated = replaced
+            self._position = position
+            new_sources = self._context.file_sources or FileSources
+            old, self._sources = self._sources, new_sources(self._context, replaced.now, self._sources.read_type)
+            self._cached.close()
+            self._cached = CachedBlocks(self._context, self._sources)
         await self._release(old)
 
     async def _exists_elsewhere(self) -> bool:
@@ -387,15 +417,35 @@ class AsyncFileReader:
             return len(view)
         done = 0
         while done < len(view):
-            count = await self._in_sequence.fill(self._position, view[done:], len(view) - done)
-            self._position += count
-            done += count
+            done += await self._fill_some(view[done:], len(view) - done)
         return done
+
+    async def _fill_some(self, view: memoryview, needed_bytes: int) -> int:
+        """Fill the start of `view` from the position, and advance that."""
+        position, ahead = self._position, self._in_sequence
+        end, is_streamed = ahead.plan_hit(position, needed_bytes)
+        if end > position and (count := await self._cached.fill_in_order(position, view, end, is_streamed=is_streamed)):
+            ahead.note_hit(position + count)
+        else:
+            self._cached.end_stream()
+            await self._to_loop()
+            count = await ahead.fill(position, view, needed_bytes)
+        self._position += count
+        return count
+
+    async def _to_loop(self) -> None:
+        self._has_used_loop = True
+        await on_loop(self._context.loop)
 
     async def _next_piece(self) -> memoryview:
         """Return the bytes at the position as they arrive, and advance it; no bytes at the end of the file."""
         if self._position >= self.version.length:
             return NOTHING
+        if held := self._held(self._position, NEVER):
+            self._position += len(held)
+            return memoryview(held)
+        self._cached.end_stream()
+        await self._to_loop()
         read = await self._in_sequence.read_at(self._position, self.version.length - self._position)
         piece = await read.read(READ_ALL_CHUNK_BYTES)
         self._position += len(piece)
@@ -407,7 +457,9 @@ class AsyncFileReader:
 
     async def _pread(self, offset: int, count: int) -> bytes:
         count = max(0, min(count, self._sources.status.length - offset))
-        if count <= INLINE_BYTES_MAX and (data := self.bytes_now(offset, count)) is not None:
+        if self._held_content is not None:
+            return self._held_content[offset : offset + count]
+        if self._sources.files.by_offset and count <= INLINE_BYTES_MAX and (data := self.bytes_now(offset, count)):
             return data
         content = blank(count)
         with content.getbuffer() as view:
@@ -420,15 +472,33 @@ class AsyncFileReader:
             return b""
         if self._is_closed:
             raise InvalidArgument(f"{self.version.path} is closed.")
-        if self._runs is None:
-            self._runs = Runs(self._sources, self._in_sequence.callers_ahead_bytes)
-        return self.bytes_now(offset, count) or await self._runs.read(offset, count) or await self._pread(offset, count)
+        if data := self._held(offset, count) or self.bytes_now(offset, count):
+            return data
+        view = memoryview(bytearray(count))
+        if (done := await self._fill_from_hits(offset, view)) < count:
+            await self._to_loop()
+            if self._runs is None and not self._is_closed:
+                self._runs = Runs(self._sources, self._in_sequence.callers_ahead_bytes)
+            if not done and self._runs is not None and (in_run := await self._runs.read(offset, count)):
+                return in_run
+            await self._fill_from_sources(offset + done, view[done:])
+        return view
 
     async def _pread_into(self, offset: int, view: memoryview) -> int:
-        sources = self._sources
-        count, done = min(len(view), sources.status.length - offset), 0
-        if count <= INLINE_BYTES_MAX and self.pread_now(offset, view):
-            return count
+        view = view[: max(0, self._sources.status.length - offset)]
+        if (done := await self._fill_from_hits(offset, view)) < len(view):
+            await self._to_loop()
+            await self._fill_from_sources(offset + done, view[done:])
+        return len(view)
+
+    async def _fill_from_hits(self, offset: int, view: memoryview) -> int:
+        done = 0
+        while done < len(view) and (count := await self._cached.fill(offset + done, view[done:])):
+            done += count
+        return done
+
+    async def _fill_from_sources(self, offset: int, view: memoryview) -> None:
+        sources, count, done = self._sources, len(view), 0
         sources.note_read(offset, offset + count)
         while done < count:
             if not self._is_reading_range and sources.fetches_pages(sources.block_at(offset + done)):
@@ -437,7 +507,6 @@ class AsyncFileReader:
             read = sources.read_at(offset + done, count - done)
             done += await read.read_into(view[done:])
             await read.close()
-        return done
 
     async def _continue_ranges(self, offset: int, view: memoryview) -> int:
         """Fill the start of `view` from a block that is not cached, with read-ahead if the ranges are in order."""

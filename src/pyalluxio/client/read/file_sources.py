@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeGuard
@@ -22,13 +22,11 @@ from weakref import WeakValueDictionary
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read import block_batches
 from pyalluxio.client.read.block_reader import ReadRange, UfsBlock
 from pyalluxio.client.read.block_sources import (
     CLOSE,
     CONNECT,
     FIRST,
-    LOCAL_BLOCKS_OPEN_MAX,
     BlockSource,
     LocalFileSource,
     OpenBlockFiles,
@@ -38,7 +36,7 @@ from pyalluxio.client.read.block_sources import (
 )
 from pyalluxio.client.read.coverage import FILE_BYTES_MIN, Coverage
 from pyalluxio.client.read.failover import BlockRead, Sources
-from pyalluxio.client.silent_workers import Detour
+from pyalluxio.client.silent_workers import Detour, WorkerWait
 from pyalluxio.errors import (
     AlluxioError,
     BlockHasNoCopy,
@@ -53,13 +51,19 @@ from pyalluxio.errors import (
 from pyalluxio.hedging.policy import size_class
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.ufs import fingerprint
-from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, SMALL_BLOCK_BYTES_MAX, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.blocks.small_blocks import (
+    BATCH_BLOCKS_MAX,
+    LOOKED_UP_BYTES_MAX,
+    SMALL_BLOCK_BYTES_MAX,
+    SMALL_BLOCKS,
+    WORKER,
+)
 from pyalluxio.wire.gen import block_worker_pb2
 from pyalluxio.wire.methods import method
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
-    from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress
+    from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
     from pyalluxio.client.read.whole_reads import SteppedRead
 
 log = logging.getLogger(__name__)
@@ -136,6 +140,7 @@ class FileSources(Sources):
         self.status = status
         self._status_at_s = context.clock()
         self.read_type = read_type
+        self.timeout_s = settings.read_timeout_s
         self.files = OpenBlockFiles(
             context, settings.read_timeout_s, promote=read_type == "CACHE_PROMOTE", grant=status.grant
         )
@@ -147,18 +152,23 @@ class FileSources(Sources):
         self.fetching_workers: Mapping[int, WorkerAddress] = {}
         self.on_fetched: Callable[[], None] | None = None
         self._fetched_bytes = 0
-        self._is_closed = False
+        self.is_closed = False
         if status.length >= FILE_BYTES_MIN and self.is_caching and not status.is_direct:
             self.coverage = context.shared(_Coverages).of(status)
 
     async def close(self) -> None:
         """Close the block files; no further source is chosen."""
-        self._is_closed, self.coverage = True, None
+        self.is_closed, self.coverage = True, None
         for task in self._cells:
             task.cancel()
         if self.steps is not None:
             self.steps.close()
         await self.files.close()
+
+    @property
+    def expires_at_s(self) -> float:
+        """When the master has to be asked for the status again."""
+        return self._status_at_s + self._settings.status_expires_s
 
     def in_background(self, work: Coroutine[Any, Any, None]) -> bool:
         """See `Context.in_background`."""
@@ -203,11 +213,11 @@ class FileSources(Sources):
 
     async def choose(self, read: BlockRead) -> BlockSource:
         context, settings = self._context, self._settings
-        if self._is_closed:
+        if self.is_closed:
             raise InvalidArgument(f"{self.status.path} is closed.")
         if read.may_open_file and read.block.offset in self.files.by_offset:
             return LocalFileSource(self.files, read.block, read.offset)
-        if context.clock() - self._status_at_s > settings.status_expires_s:
+        if context.clock() > self.expires_at_s:
             await self._refresh()
         workers = await context.answering_workers(self.failed)
         block = self.block_at(read.block.offset)  # with the latest locations
@@ -216,15 +226,10 @@ class FileSources(Sources):
         fetching = self.fetching_workers.get(block.block_id) if self.fetching_workers else None
         if fetching is not None and fetching not in self.failed and not block.locations:
             workers = [one for one in workers if one.address == fetching] or workers  # a policy may choose at random
-        may_open = self._may_short_circuit if read.may_open_file and not self._joins_batch(block) else None
-        if len(block.locations) > 1 and not self._turn:
-            self._turn = context.chance.randrange(1, 1 << 30)
-        place = source_for_block(
-            self.status, block, workers, settings.locality, settings.ufs_read_policy, self.failed, may_open, self._turn
-        )
+        place = self._best_place(block, workers, may_open_file=read.may_open_file)
         if context.silent.avoided and (other := self._instead_of_avoided(read, place)) is not None:
             return other
-        watch = partial(self._watch, read, place)
+        watch = partial(self.watch, read, place)
         if place.kind is SourceKind.FILE:
             return LocalFileSource(self.files, block, read.offset, place.address, watch)
         what = self._rest_of(read, block)
@@ -233,15 +238,50 @@ class FileSources(Sources):
             watch = partial(watch, size_bytes_min=block.length)  # its first byte comes after all of them
         return WorkerSource(context, place, what, settings.read_timeout_s, watch)
 
+    def _best_place(self, block: BlockInfo, workers: list[WorkerInfo], *, may_open_file: bool) -> Source:
+        settings, may_open = self._settings, self._may_short_circuit if may_open_file else None
+        if len(block.locations) > 1 and not self._turn:
+            self._turn = self._context.chance.randrange(1, 1 << 30)
+        return source_for_block(
+            self.status, block, workers, settings.locality, settings.ufs_read_policy, self.failed, may_open, self._turn
+        )
+
+    def place_for_hits(self, block: BlockInfo) -> Source | None:
+        """Return the source that `choose` would take, if it may have the bytes already; from any thread."""
+        context, hits = self._context, self._context.hits
+        if self.is_closed or self.read_type == "CACHE_PROMOTE" or self.status.is_direct:
+            return None
+        if block.locations:
+            holders = [hits.live.get(one.address) for one in block.locations if one.address not in self.failed]
+            workers = list(filter(None, holders))
+            return self._best_place(block, workers, may_open_file=True) if workers else None
+        # A small file may have been fetched for this very reader, which `prefetching.py` has to learn.
+        if self.status.length <= LOOKED_UP_BYTES_MAX or self.fetching_workers or self.failed:
+            return None
+        if not (is_in_ufs(self.status) and context.reads_at_owners(self.status.path) and hits.live):
+            return None
+        place = self._best_place(block, list(hits.live.values()), may_open_file=False)
+        wants_replica = hits.local is not None and not self._settings.locality.is_local(place.address)
+        return None if wants_replica and self._settings.passive_cache else place
+
+    def hit_has_failed(self, worker: WorkerAddress, error: AlluxioError) -> None:
+        """Note an error of `cached_blocks.py`, so that the read which follows does not wait for that worker again."""
+        if error.status in (Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED):
+            self.failed.add(worker)
+            self.last_error = error.with_traceback(None)
+
     def _rest_of(self, read: BlockRead, block: BlockInfo) -> ReadRange:
-        settings, length = self._settings, read.end - read.offset
+        return self.request_for(block, read.offset, read.end - read.offset, is_positioned=read.is_positioned)
+
+    def request_for(self, block: BlockInfo, offset: int, length: int, *, is_positioned: bool = False) -> ReadRange:
+        settings = self._settings
         return ReadRange(
             block_id=block.block_id,
-            offset=read.offset,
+            offset=offset,
             length=length,
             ufs=self._ufs_block(block),
             promote=self.read_type == "CACHE_PROMOTE",
-            position_short=read.is_positioned and length < settings.pread_bytes_max,
+            position_short=is_positioned and length < settings.pread_bytes_max,
             chunk_bytes=settings.reader_chunk_bytes,
             grant=self.status.grant,
         )
@@ -249,11 +289,6 @@ class FileSources(Sources):
     def has_other_replica(self, block: BlockInfo, source: BlockSource) -> bool:
         holders = {location.address for location in self.block_at(block.offset).locations}
         return bool(holders - self.failed - {source.name})
-
-    def _joins_batch(self, block: BlockInfo) -> bool:
-        """Return whether a block costs less as a part of GetBlocks: in secure mode, each file takes an exchange."""
-        is_small = block.length <= SMALL_BLOCK_BYTES_MAX
-        return bool(self.status.grant) and is_small and block_batches.CURRENT.get() is not None
 
     def _may_short_circuit(self, worker: WorkerAddress) -> bool:
         return self._context.may_short_circuit(worker, self._settings)
@@ -275,15 +310,11 @@ class FileSources(Sources):
 
     # --- late and silent workers -----------------------------------------------------------------------------------
 
-    def _watch(
-        self, read: BlockRead, place: Source, step: str, size_bytes: int, size_bytes_min: int = 0
-    ) -> AbstractContextManager[object]:
+    def watch(self, read: BlockRead, place: Source, step: str, size_bytes: int, size_bytes_min: int = 0) -> WorkerWait:
         """Return what hedges a wait for a worker, and ends it if the worker is silent and another one can take over."""
         silent, path, timeout_s = self._context.silent, self.status.path, self._settings.read_timeout_s
         is_cold = place.kind is SourceKind.UFS
-        if step == FIRST and block_batches.CURRENT.get() is not None:
-            step = "batch"  # it waits for other files as well
-        elif step == FIRST:
+        if step == FIRST:
             size_bytes = max(size_bytes, size_bytes_min)
         kind = (step, size_class(size_bytes), self.status.mount_id if is_cold else 0)
         if step == CLOSE or read.is_optional:
@@ -329,8 +360,7 @@ class FileSources(Sources):
         silent, block = self._context.silent, self.block_at(read.block.offset)
         if not silent.is_avoided(place.address):
             return None
-        has_slot = len(self.files.by_offset) < LOCAL_BLOCKS_OPEN_MAX
-        if place.kind is SourceKind.FILE and has_slot and self.files.open_now(block):
+        if place.kind is SourceKind.FILE and self.files.open_now(block):
             return LocalFileSource(self.files, block, read.offset)
         other = self._second_choice(read, place)
         if other is None or other.address in silent.avoided:
@@ -366,7 +396,7 @@ class FileSources(Sources):
         what = self._rest_of(read, self.block_at(read.block.offset))
         length = min(what.length, DETOUR_BYTES_MAX) if place.kind is SourceKind.UFS else what.length
         what = what._replace(length=length, promote=False, ufs=what.ufs and what.ufs._replace(no_cache=True))
-        watch = partial(self._watch, read, place)
+        watch = partial(self.watch, read, place)
         source = WorkerSource(self._context, place, what, self._settings.read_timeout_s, watch)
         source.is_detour = True
         return source
@@ -548,14 +578,14 @@ class FileSources(Sources):
             if self._fetched_bytes >= self.status.length:
                 on_fetched, self.on_fetched = self.on_fetched, None
                 on_fetched()
-        if source.is_streaming and not (read.is_positioned and self._context.in_background(source.close())):
+        if not (source.is_streaming and read.is_positioned and self._context.in_background(source.close())):
             await source.close()
         if source.is_detour:
             return
         if self.read_type != "NO_CACHE" and source.place.kind is not SourceKind.LOCAL:
-            self._request_cache(self.block_at(read.block.offset), source.place, range(source.what.offset, read.offset))
+            self.request_cache(self.block_at(read.block.offset), source.place, range(source.what.offset, read.offset))
 
-    def _request_cache(self, block: BlockInfo, place: Source, received: range) -> None:
+    def request_cache(self, block: BlockInfo, place: Source, received: range) -> None:
         """Ask a worker to keep a block of which a range came from elsewhere, once per block.
 
         The worker on this host is asked for a spare replica, as soon as the other worker has the whole block. Official

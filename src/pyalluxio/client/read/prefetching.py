@@ -19,13 +19,13 @@ import asyncio
 import logging
 from bisect import bisect_left
 from collections import OrderedDict, deque
-from collections.abc import Callable, Coroutine, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pyalluxio.client import options
-from pyalluxio.client.read import block_batches
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
 from pyalluxio.client.read.whole_reads import WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
@@ -58,6 +58,7 @@ LOOKUPS_MAX = 32
 PAGE_FILES = 1000
 HANDED_OUT_MAX = 4096
 HINT_TIMEOUT_S = 10.0
+_IS_ONE_OF_MANY = ContextVar("is_one_of_many", default=False)
 EVENTS_MAX = 256
 
 
@@ -377,9 +378,20 @@ class Prefetcher:
             log.debug("The worker at %s does not fetch ahead: %s", worker, error)
 
 
+@contextmanager
+def reading_many() -> Iterator[None]:
+    """Mark the reads that begin here, or in tasks that start here, as parts of one call for many files."""
+    token = _IS_ONE_OF_MANY.set(True)
+    try:
+        yield
+    finally:
+        with suppress(ValueError):  # the garbage collector closes an abandoned call in any context
+            _IS_ONE_OF_MANY.reset(token)
+
+
 def _is_evidence(read_type: str) -> bool:
     """Return whether an open may lead to guesses. A call for many files does not: it names all that it needs."""
-    return read_type != "NO_CACHE" and block_batches.CURRENT.get() is None
+    return read_type != "NO_CACHE" and not _IS_ONE_OF_MANY.get()
 
 
 def _oldest(files: OrderedDict[str, WantedFile]) -> WantedFile:

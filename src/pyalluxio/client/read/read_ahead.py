@@ -102,6 +102,30 @@ class ReadAhead:
         self._run_start = self._sought_to = start
         self._reached, self.has_jumped = position, start > 0
 
+    def plan_hit(self, position: int, needed_bytes: int) -> tuple[int, bool]:
+        """Return how far to ask for cached bytes (0: not at all), and whether in a stream; call `note_hit` then."""
+        if self._current is not None or self._ahead:
+            return 0, False
+        if position != self._reached:
+            self._note_move(position)
+        sources = self._sources
+        block, needed_to = sources.block_at(position), max(position + needed_bytes, self.expected_to)
+        end = block.offset + block.length
+        if block.locations and not sources.is_cached(end, end + 1) and not self._is_early(position):
+            return 0, False  # the next block has to be requested ahead
+        if position < self.limit:
+            end = min(end, self.limit)
+        if not block.locations:  # the pages that an earlier reader has left reach at least so far
+            return min(end, needed_to + self._proven_bytes(position) // (2 * SHARE_AFTER_JUMP)), False
+        if not self._is_early(position):
+            return end, True
+        if self.expected_to > position:
+            return min(end, needed_to), True
+        return min(end, max(needed_to, position + max(SPAN_BYTES, CACHED_GROWTH * self._proven_bytes(position)))), False
+
+    def note_hit(self, end: int) -> None:
+        self._reached = end
+
     def current_at(self, position: int) -> BlockRead | None:
         """Return the current read if it continues at a position."""
         read = self._current
@@ -236,14 +260,15 @@ class ReadAhead:
         """Return how much the reader has gone on in order since its last seek, less its own read-ahead."""
         return max(0, position - self._sought_to - self.callers_ahead_bytes)
 
+    def _is_early(self, position: int) -> bool:
+        if self._sought_to:
+            return self._proven_bytes(position) < STREAMED_AFTER_BYTES
+        return not position and self._sources.status.length > STREAMED_FILE_BYTES_MAX
+
     def _may_stop_soon(self, read: BlockRead, position: int) -> bool:
         """Return whether a worker would send a cached block to a reader that has not yet gone on in order."""
         sources = self._sources
-        if self._sought_to:
-            is_early = self._proven_bytes(position) < STREAMED_AFTER_BYTES
-        else:
-            is_early = not position and sources.status.length > STREAMED_FILE_BYTES_MAX
-        if not is_early or not read.block.locations or read.block.offset in sources.files.by_offset:
+        if not self._is_early(position) or not read.block.locations or read.block.offset in sources.files.by_offset:
             return False
         return not sources.can_open_at(position)
 

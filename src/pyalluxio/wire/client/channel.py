@@ -18,7 +18,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import Context, ContextVar
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import grpc
 from grpc import aio
@@ -41,6 +41,10 @@ from pyalluxio.wire.links.call_frames import VERSION, Offer
 from pyalluxio.wire.links.direct_link import DirectLink, LinkLimits
 from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.status import from_rpc_error
+
+if TYPE_CHECKING:
+    from pyalluxio.wire.links.read_link import ReadLink
+    from pyalluxio.wire.links.read_links import ReadLinks
 
 # The first one is the id of the request.
 Headers = tuple[tuple[str, str], ...]
@@ -111,6 +115,8 @@ class Channel:
         self._renewals: asyncio.Task[None] | None = None
         self._sasl_lock = asyncio.Lock()
         self._link: DirectLink | None = None
+        self._read_links: ReadLinks | None = None
+        self._idle_links: list[ReadLink] = []
         self._is_closed = False
 
     def _open(self) -> aio.Channel:
@@ -232,7 +238,8 @@ class Channel:
         from pyalluxio.wire.gen import sasl_pb2
 
         offer, options = Offer(reply.directPort, reply.directSecret, reply.rpcPort), self.options
-        if not offer.port or not self.address.endswith(f":{offer.rpc_port}"):
+        self._read_links, self._idle_links = None, []
+        if not (offer.port or reply.readPort) or not self.address.endswith(f":{offer.rpc_port}"):
             return
         # The channel's id is the proof of its login. Only servers of version 0.2 read the names, and need no password.
         greeting = sasl_pb2.SaslMessage(
@@ -242,12 +249,42 @@ class Channel:
             message=build_plain(options.user, options.impersonated),
             directSecret=offer.secret,
         )
-        limits = LinkLimits(options.inbound_message_bytes_max, options.keepalive_time_ms, options.keepalive_timeout_ms)
-        link = self._link = DirectLink(self.address, offer, greeting.SerializeToString(), limits, options.tls)
+        text = greeting.SerializeToString()
+        if offer.port:
+            keepalive = options.keepalive_time_ms, options.keepalive_timeout_ms
+            limits = LinkLimits(options.inbound_message_bytes_max, *keepalive)
+            self._link = DirectLink(self.address, offer, text, limits, options.tls)
+            self._end_with_login(self._link.end_soon)
+        if reply.readPort:
+            from pyalluxio.wire.links.read_links import ReadLinks
+
+            self._read_links = ReadLinks(self.address, reply.readPort, text, options.tls)
+            self._idle_links = self._read_links.idle
+            self._end_with_login(self._read_links.end_soon)
+
+    def _end_with_login(self, end_soon: Callable[[], None]) -> None:
         # Also when a program drops its file system without closing it.
-        end = weakref.finalize(self, link.end_soon)
+        end = weakref.finalize(self, end_soon)
         end.atexit = False
         self._sasl.add_done_callback(lambda _: end())
+
+    @property
+    def has_read_links(self) -> bool:
+        """Whether the server has offered read links at the latest login."""
+        return self._read_links is not None
+
+    def idle_link(self) -> ReadLink | None:
+        """Return a read link if one is free, from any thread. The caller releases it."""
+        try:
+            return self._idle_links.pop()
+        except IndexError:
+            return None
+
+    async def read_link(self) -> ReadLink | None:
+        """Return a read link, a new one if necessary; None if the read has to use gRPC. Raises as `connect`."""
+        await self.connect()
+        self._check_open()
+        return None if self._read_links is None else await self._read_links.take()
 
     async def _ended(self, stream: Any) -> AlluxioError:
         code, text = await stream.code(), await stream.details()
@@ -392,6 +429,8 @@ class Channel:
         self._is_closed = True
         if self._link is not None:
             self._link.end(self._closed())
+        if self._read_links is not None:
+            self._read_links.end(interrupts=True)
         if self._sasl is not None and TASKS_ARE_CANCELLED.get():
             self._sasl.cancel()
             await asyncio.sleep(_CANCELLED_WITHIN_S)

@@ -1,0 +1,263 @@
+"""The client's end of a read link (`wire/blocks/read_frames.py`): it receives into its caller's buffer, and verifies.
+
+One reader at a time owns a link, in any thread. Its socket never blocks, so the same coroutines serve both kinds of
+callers, and only `_wait` tells them apart: a thread polls the socket, and a task leaves that to the event loop. A
+thread whose reply is late moves to the loop, where it can be hedged (`client/callers_thread.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import select
+import socket
+import ssl
+from collections.abc import Callable
+from contextlib import AbstractContextManager, suppress
+
+from google_crc32c import extend
+
+from pyalluxio.errors import DeadlineExceeded, Status, Unavailable, from_status
+from pyalluxio.wire.blocks import read_frames
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FIRST_SUM, HEAD, LAST, MISS, PREFACE, TEXT_BYTES_MAX
+
+# Well below the time after which anything is hedged.
+LATE_S = 0.01
+_LATE_MS = int(LATE_S * 1000)
+_NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_NOTHING = memoryview(b"")
+
+WhenLate = Callable[[], AbstractContextManager[object]]
+
+
+class LinkFailed(Unavailable):
+    """A link has broken. Its worker may only have closed it while it was idle, or have found a file too short."""
+
+
+class Damaged(LinkFailed):
+    """Bytes do not match their checksums; the worker's disk or the network may be at fault."""
+
+
+class ReadLink:
+    """One connection. Its owner calls `ask`, then `fill` until that returns 0, and `release` in any case.
+
+    when_late  returns what watches a wait beyond `LATE_S`, and may end it with an error
+    timeout_s  of each wait
+    """
+
+    when_late: WhenLate | None = None
+    timeout_s = 0.0
+    was_used = True  # since its pool last looked
+    # Of the latest frame.
+    marks, file_bytes, stamp, text = LAST, 0, 0, b""
+    left_bytes = 0  # of its data, still in the socket
+    _sums: tuple[int, ...] = ()
+    _sum_index = _run_bytes = _crc = 0  # of its next run
+    _rest = _NOTHING  # the end of a run that was verified, and did not fit into the caller's buffer
+    _is_between_replies = False
+    _tls: ssl.SSLSocket | None = None
+
+    def __init__(self, address: str, connection: socket.socket, idle: list[ReadLink]) -> None:
+        """idle  where it waits for its next reader"""
+        self.idle: list[ReadLink] | None = idle
+        self._address = address
+        self._socket = connection
+        self._send_flags = getattr(socket, "MSG_NOSIGNAL", 0)
+        self._loop = asyncio.get_running_loop()
+        self._head = memoryview(bytearray(HEAD.size))
+        self._poll = select.poll()
+        self._poll.register(connection, select.POLLIN)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether all of the reply has left the socket."""
+        return self._is_between_replies
+
+    async def ask(self, request: bytes) -> None:
+        """Send a request. Raises LinkFailed."""
+        self._is_between_replies, self.marks, self._rest = False, 0, _NOTHING
+        await self._send(request)
+
+    async def next_frame(self) -> bool:
+        """Receive the head and the text of a frame; return False for a miss.
+
+        Raises:   the worker's error.  LinkFailed.  DeadlineExceeded.  Whatever `when_late` ends a wait with.
+        """
+        if self._tls is None or not self._tls.pending():
+            await self._wait()  # also lets other tasks run between the frames of a stream
+        await self._receive(self._head)
+        fields = self._sums = HEAD.unpack(self._head)
+        code, marks, text_bytes, data_bytes, self._run_bytes, self.file_bytes, self.stamp, self._crc = fields[:8]
+        if text_bytes > TEXT_BYTES_MAX or data_bytes > DATA_BYTES_MAX or len(Status) <= code < MISS:
+            raise self._failed("its reply is invalid")
+        self.marks, self.left_bytes, self._sum_index, self.text = marks, data_bytes, FIRST_SUM + 1, b""
+        if text_bytes:
+            text = memoryview(bytearray(text_bytes))
+            await self._receive(text)
+            self.text = bytes(text)
+        self._is_between_replies = bool(marks & LAST) and not data_bytes
+        if code and code != MISS:
+            raise from_status(Status(code), self.text.decode(errors="replace"))
+        return not code
+
+    async def fill(self, view: memoryview) -> int:
+        """Write the next verified bytes, at most those of one frame, to the start of `view`, and return their number.
+
+        Returns:  0 at the end of the reply, and for a miss.
+        Raises:   as `next_frame`.  Damaged: `view` may contain these bytes.
+        """
+        if rest := self._rest:
+            count = min(len(view), len(rest))
+            view[:count], self._rest = rest[:count], rest[count:]
+            return count
+        while not self.left_bytes:
+            if self.marks & LAST or not await self.next_frame():
+                return 0
+        left_bytes = self.left_bytes
+        view = view[:left_bytes]
+        await self._receive(view)
+
+        count, start, end, crc = len(view), 0, self._run_bytes, self._crc
+        while start < count:
+            end = min(end, left_bytes)
+            crc = extend(crc, view[start:end])
+            if end > count:
+                rest = memoryview(bytearray(end - count))
+                await self._receive(rest)
+                crc = extend(crc, rest)
+            if crc != self._sums[self._sum_index]:
+                raise Damaged(f"Bytes from {self._address} do not match their checksums.")
+            self._sum_index += 1
+            start, end, crc = end, end + SPAN_BYTES, 0
+        self.left_bytes, self._run_bytes, self._crc, self._rest = left_bytes - start, SPAN_BYTES, 0, rest
+        self._is_between_replies = bool(self.marks & LAST) and start == left_bytes
+        return count
+
+    async def finish(self, *, stops: bool) -> None:
+        """Wait for the end of the reply, and drop its bytes. With `stops` the worker ends it early."""
+        if stops and not self.marks & LAST:
+            await self._send(read_frames.request(read_frames.STOP))
+        dropped = memoryview(bytearray(SPAN_BYTES if stops else 1))
+        while await self.fill(dropped):
+            pass
+
+    def release(self) -> None:
+        """Leave the link to the next reader. One with an unfinished reply is closed, which cancels that."""
+        self.when_late, self.was_used, self._rest = None, True, _NOTHING
+        if self._is_between_replies and (idle := self.idle) is not None:
+            idle.append(self)
+        else:
+            self._socket.close()
+
+    def close(self) -> None:
+        """Close a link that no other thread uses."""
+        self.idle = None
+        self._socket.close()
+
+    __del__ = close
+
+    def interrupt(self) -> None:
+        """Make the reads of its owner fail, who then closes it."""
+        with suppress(OSError):
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # that of TLS would go on without encryption
+
+    async def greet(self, greeting: bytes, context: ssl.SSLContext | None, server_name: str) -> None:
+        """Join a login, on the event loop. Raises the worker's refusal; LinkFailed; OSError."""
+        await self._send(PREFACE)
+        await self._receive(echo := self._head[: len(PREFACE)])
+        if bytes(echo) != PREFACE:
+            raise self._failed("it is not the port of a worker")
+        if context is not None:
+            tls = context.wrap_socket(self._socket, server_hostname=server_name, do_handshake_on_connect=False)
+            self._socket, self._tls, self._send_flags = tls, tls, 0
+            while True:
+                try:
+                    tls.do_handshake()
+                    break
+                except _NOT_READY as error:
+                    await self._wait_on_loop(writes=isinstance(error, ssl.SSLWantWriteError))
+        await self.ask(read_frames.request(read_frames.GREETING, subject=greeting))
+        await self.finish(stops=False)
+
+    # --- the socket -------------------------------------------------------------------------------------------------
+
+    async def _send(self, data: bytes) -> None:
+        while True:
+            try:
+                data = data[self._socket.send(data, self._send_flags) :]
+            except _NOT_READY:
+                pass
+            except OSError as error:
+                raise self._failed_by(error) from None
+            if not data:
+                return
+            await asyncio.sleep(0)  # see `_wait`
+            await self._wait_on_loop(writes=True)
+
+    async def _receive(self, view: memoryview) -> None:
+        while True:
+            try:
+                count = self._socket.recv_into(view)
+            except _NOT_READY:
+                count = -1
+            except OSError as error:
+                raise self._failed_by(error) from None
+            if count == len(view):
+                return
+            if not count:
+                raise self._failed("the connection was closed")
+            if count > 0:
+                view = view[count:]
+            if count < 0 or self._tls is None:  # TLS returns one record at a time
+                await self._wait()
+
+    async def _wait(self) -> None:
+        """Return when bytes may have arrived."""
+        if asyncio._get_running_loop() is not self._loop:
+            if self._poll.poll(_LATE_MS):
+                return
+            await asyncio.sleep(0)  # a bare yield, at which the caller hands this coroutine to the loop
+        elif self.when_late is not None and await self._is_ready_within(LATE_S):
+            return
+        if self.when_late is None:
+            await self._wait_on_loop()
+        else:
+            with self.when_late():
+                await self._wait_on_loop()
+
+    async def _wait_on_loop(self, *, writes: bool = False) -> None:
+        if not await self._is_ready_within(self.timeout_s, writes):
+            raise DeadlineExceeded(f"No data came from the worker at {self._address} for {self.timeout_s:g} s.")
+
+    async def _is_ready_within(self, timeout_s: float, writes: bool = False) -> bool:
+        loop, descriptor = self._loop, self._socket.fileno()
+        ready: asyncio.Future[bool] = loop.create_future()
+        (loop.add_writer if writes else loop.add_reader)(descriptor, _wake, ready, True)
+        timer = loop.call_later(timeout_s, _wake, ready, False)
+        try:
+            return await ready or bool(self._poll.poll(0))  # this process may have been paused
+        finally:
+            if self._socket.fileno() == descriptor:  # not in a forked child, which shares the loop's epoll
+                timer.cancel()
+                (loop.remove_writer if writes else loop.remove_reader)(descriptor)
+
+    def _failed_by(self, error: OSError) -> Exception:
+        # One without a number is the program's own, such as the TimeoutError of its signal handler.
+        return error if error.errno is None else self._failed(error.strerror or str(error))
+
+    def _failed(self, why: str) -> LinkFailed:
+        """Return the error, and close the idle links to this worker: they have probably ended, too."""
+        close_all(self.idle or [])
+        return LinkFailed(f"Cannot reach {self._address}: {why}")
+
+
+def close_all(idle: list[ReadLink]) -> None:
+    """Close idle links, while other threads may take them."""
+    with suppress(IndexError):
+        while True:
+            idle.pop().close()
+
+
+def _wake(ready: asyncio.Future[bool], is_ready: bool) -> None:
+    if not ready.done():
+        ready.set_result(is_ready)

@@ -1,0 +1,175 @@
+"""The read links of one login at one worker: as many as it has reads at a time.
+
+Rule 1: a reader owns the link that it has popped from `idle`. That is atomic, so threads need no lock.
+Rule 2: a read without a link uses gRPC. If a firewall blocks the port, only the first reads wait, and briefly: later
+        attempts run in the background.
+Rule 3: links end with their login, and when they are not used. They take at most a quarter of a process's descriptors.
+Rule 4: a forked child closes its copies, so that it neither uses the links of its parent nor keeps them open.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import select
+import signal
+import socket
+import weakref
+from contextlib import suppress
+from contextvars import Context
+from typing import Any
+
+from pyalluxio.errors import AlluxioError
+from pyalluxio.portable import at_fork
+from pyalluxio.wire.auth.tls import Tls, files_of
+from pyalluxio.wire.links.read_link import ReadLink, close_all
+
+log = logging.getLogger(__name__)
+
+OPEN_WAIT_S, OPEN_TIMEOUT_S = 0.5, 3.0
+# After a failure. The pause doubles: a worker may only have been busy, whereas a firewall stays.
+OPEN_AGAIN_AFTER_S, OPEN_AGAIN_AFTER_MAX_S = 1.0, 60.0
+# A burst of reads mostly gets links that others have released meanwhile, which saves handshakes.
+OPENING_MAX = 4
+IDLE_S = 60.0
+LINKS_MAX = 4096
+
+_ALL: set[weakref.ref[ReadLink]] = set()  # of this process
+
+
+def _all_links() -> list[ReadLink]:
+    return [link for each in list(_ALL) if (link := each()) is not None]
+
+
+def _close_inherited() -> None:
+    for link in _all_links():
+        link.close()
+    _ALL.clear()
+
+
+at_fork(after_in_child=_close_inherited)
+
+
+class ReadLinks:
+    """The offer of the worker at `address` ("host:port"). Only `idle` may be used outside the event loop."""
+
+    def __init__(self, address: str, port: int, greeting: bytes, tls: Tls | None) -> None:
+        self.idle: list[ReadLink] = []  # the latest last
+        self._address = address
+        self._port = port
+        self._greeting = greeting
+        self._tls = tls
+        self._loop = asyncio.get_running_loop()
+        self._process_id = os.getpid()
+        self._links: weakref.WeakSet[ReadLink] = weakref.WeakSet()
+        self._places: list[Any] = []  # of `getaddrinfo`
+        self._turns = asyncio.Semaphore(OPENING_MAX)
+        self._opening: set[asyncio.Task[None]] = set()
+        self._pause_s = self._open_at_s = 0.0  # both 0 unless the last attempt has failed, or is slow
+        self._idle_check: asyncio.TimerHandle | None = None
+        self._is_ended = False
+
+    async def take(self) -> ReadLink | None:
+        """Return an idle link, or a new one; None if the read has to use gRPC."""
+        with suppress(IndexError):
+            return self.idle.pop()
+        async with self._turns:
+            while True:  # another reader may take the new link first
+                with suppress(IndexError):
+                    return self.idle.pop()
+                if not self._may_open():
+                    return None
+                task = self._loop.create_task(self._open(), name="read-link", context=Context())
+                self._opening.add(task)
+                task.add_done_callback(self._opening.discard)
+                if self._open_at_s or not (await asyncio.wait([task], timeout=OPEN_WAIT_S))[0]:
+                    self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
+
+    def _may_open(self) -> bool:
+        if self._is_ended or self._loop.time() < self._open_at_s or not hasattr(select, "poll"):  # as on Windows
+            return False
+        may_signal = self._tls is not None or not hasattr(socket, "MSG_NOSIGNAL")
+        if may_signal and signal.getsignal(signal.SIGPIPE) == signal.SIG_DFL:  # the program would end with its worker
+            return False
+        if len(_ALL) < min(LINKS_MAX, os.sysconf("SC_OPEN_MAX") // 4):
+            return True
+        with suppress(IndexError):
+            max((link.idle or [] for link in _all_links()), key=len, default=[]).pop(0).close()
+            return True
+        return False
+
+    async def _open(self) -> None:
+        host, link = self._address.rpartition(":")[0].strip("[]"), None
+        try:
+            async with asyncio.timeout(OPEN_TIMEOUT_S):
+                link = ReadLink(self._address, await self._connect(host), self.idle)
+                link.timeout_s = OPEN_TIMEOUT_S
+                _ALL.add(weakref.ref(link, _ALL.discard))
+                self._links.add(link)
+                context = None if self._tls is None else files_of(self._tls).read().client
+                await link.greet(self._greeting, context, host.removesuffix("."))
+            link.release()
+            link, self._pause_s, self._open_at_s = None, 0.0, 0.0
+            if self._idle_check is None:
+                self._close_unused()
+        except (OSError, AlluxioError) as error:
+            if not self._pause_s:
+                text = "Reads from %s use gRPC, which is slower: cannot use its port %d (%s)."
+                log.info(text, self._address, self._port, str(error) or "no answer")
+            self._pause_s = min(max(OPEN_AGAIN_AFTER_S, 2 * self._pause_s), OPEN_AGAIN_AFTER_MAX_S)
+            self._open_at_s, self._places = self._loop.time() + self._pause_s, []
+        finally:
+            if link is not None:
+                link.close()
+
+    async def _connect(self, host: str) -> socket.socket:
+        # Not by the loop: uvloop would start threads whose absence crashes a forked child when it exits.
+        places = self._places or await asyncio.to_thread(socket.getaddrinfo, host, self._port, type=socket.SOCK_STREAM)
+        for place in places[:-1]:
+            with suppress(OSError):
+                return await self._connect_to(place)
+        return await self._connect_to(places[-1])
+
+    async def _connect_to(self, place: Any) -> socket.socket:
+        connection = socket.socket(place[0])
+        try:
+            connection.setblocking(False)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await self._loop.sock_connect(connection, place[-1])
+        except BaseException:
+            connection.close()
+            raise
+        self._places = [place]
+        return connection
+
+    def _close_unused(self) -> None:
+        for link in list(self.idle):
+            was_used, link.was_used = link.was_used, False
+            if not was_used:
+                with suppress(ValueError):  # it has just been taken
+                    self.idle.remove(link)
+                    link.close()
+        self._idle_check = self._loop.call_later(IDLE_S, self._close_unused) if self._links else None
+
+    def end_soon(self) -> None:
+        """Like `end`, for finalizers: they run on any thread, in forked children, and after the loop was closed."""
+        self._is_ended = True
+        close_all(self.idle)
+        if self._process_id == os.getpid():
+            with suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self.end)
+
+    def end(self, *, interrupts: bool = False) -> None:
+        """Take no further reads. Those in progress fail with `interrupts`, and else end as their worker decides."""
+        self._is_ended = True
+        for link in list(self._links):
+            link.idle = None
+            if interrupts:
+                link.interrupt()
+        close_all(self.idle)
+        if not self._loop.is_closed():
+            for task in self._opening:
+                task.cancel()
+            if self._idle_check is not None:
+                self._idle_check.cancel()
