@@ -86,6 +86,7 @@ class WorkerUnderTest:
     channel: Channel
     files: NamesOfOneFile
     caching: CacheRequests
+    reads: ReadStreams
     committed: dict[int, int] = field(default_factory=dict)
     committed_in_ufs: dict[int, int] = field(default_factory=dict)
     commit_error: AlluxioError | None = None
@@ -172,12 +173,8 @@ async def running_worker(
     ufs_blocks = UfsBlocks(mounts, KnownFiles(files))
     reads = ReadStreams(blocks, ufs_blocks, commit, metrics)
     caching = CacheRequests(
-        blocks,
-        mounts,
-        ufs_blocks,
         reads.fetches,
-        commit,
-        metrics,
+        mounts,
         own_hosts=own_hosts,
         channel_options=ChannelOptions(user="worker"),
         tasks_max=TASKS_MAX,
@@ -202,13 +199,14 @@ async def running_worker(
     await server.start()
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester"))
-    worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching)
+    worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching, reads)
     try:
         yield worker
     finally:
         await channel.close()
         await caching.close()
         await server.stop(0.2)
+        await reads.fetches.close()
         for link in links:
             link.close()
             await link.until_answered(30)

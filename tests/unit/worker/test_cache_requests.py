@@ -54,7 +54,7 @@ async def test_a_cancelled_request_leaves_its_block_to_the_next(tmp_path: Path) 
     async with running_worker(tmp_path, cache_queue_max=1) as worker:
         await worker.caching.close()
         first, second = (asyncio.create_task(worker.caching.load(load(worker, block), None)) for block in (A, B))
-        await until(lambda: B in worker.caching._wanted)
+        await until(lambda: (B, False) in worker.caching._wanted)
         second.cancel()
         await asyncio.wait([second])
         worker.caching.start()

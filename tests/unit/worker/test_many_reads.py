@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -20,13 +19,16 @@ from pyalluxio.wire.methods import method
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.rpc import fetched_ahead
 from pyalluxio.worker.rpc.batched_reads import small_ranges
-from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.sending import small_range
 from pyalluxio.worker.store.passes import Passes
 from pyalluxio.worker.store.policy import Policy
+from pyalluxio.worker.ufs import budget, memory_fetch
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 SIZE = 100
+COUNTED_BYTES = SIZE + memory_fetch.OVERHEAD_BYTES
 
 
 def whole(block_id: int, path: str = "s3://bucket/file", size: int = SIZE) -> ReadRange:
@@ -152,42 +154,50 @@ def test_a_fetch_ahead_and_its_reads_are_one_use() -> None:
 
 
 class Storage:
-    """Counts the reads of a worker that caches only the blocks in `cached`; they end once `answers` is set."""
+    """Counts the requests of a worker to its storage, by block; they end once `answers` is set."""
 
-    def __init__(self) -> None:
+    def __init__(self, worker: WorkerUnderTest) -> None:
+        self.worker, self.ahead = worker, worker.reads.ahead
         self.reads: Counter[int] = Counter()
-        self.cached: set[int] = set()
         self.missing: set[int] = set()
         self.answers = asyncio.Event()
         self.answers.set()
-        self.now_s = 0.0
-        self.ahead = FetchedAhead(self._opened, self.cached.__contains__, lambda: self.now_s)
 
-    @asynccontextmanager
-    async def _opened(self, request: Any) -> AsyncIterator[Any]:
-        self.reads[request.block_id] += 1
-        await self.answers.wait()
-        if request.block_id in self.missing:
-            raise NotFound("The object is gone.")
-        self._responses = [response_with(bytes(request.length), is_summed=False)]
-        yield self
-
-    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
-        return self._responses.pop() if self._responses else b""
-
-    async def finish(self) -> None:
-        pass
+    @property
+    def held_count(self) -> float:
+        return self.worker.reads.fetches.budget.used_bytes / COUNTED_BYTES
 
     async def hint(self, *block_ids: int) -> None:
-        await self.ahead.fetch_ahead(ranges(*map(whole, block_ids)), None)
-        await asyncio.sleep(0)  # the fetches begin
+        await self.ahead.fetch_ahead(ranges(*map(whole, block_ids)))
+        await until(lambda: not self.ahead._hint_count if self.answers.is_set() else self.reads)
 
     async def read(self, block_id: int, path: str = "s3://bucket/file") -> None:
         assert len(await small_range(whole(block_id, path).message(), self.ahead.opened)) > SIZE
 
 
-async def test_a_read_joins_the_fetch_in_flight_and_shares_its_error() -> None:
-    storage = Storage()
+@pytest.fixture
+async def storage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Storage]:
+    opened = UfsBlocks.open
+
+    async def open_range(
+        self: UfsBlocks, block_id: BlockId, mount_id: int, path: str, *more: Any, **options: Any
+    ) -> Any:
+        made.reads[block_id] += 1
+        await made.answers.wait()
+        if block_id in made.missing:
+            raise NotFound("The object is gone.")
+        return await opened(self, block_id, mount_id, str(worker.ufs / "file"), *more, **options)
+
+    monkeypatch.setattr(UfsBlocks, "open", open_range)
+    monkeypatch.setattr(fetched_ahead, "FETCHES_MAX", 2)
+    async with running_worker(tmp_path) as worker:
+        (worker.ufs / "file").write_bytes(bytes(SIZE))
+        await worker.reads.fetches.ufs_blocks.is_bucket(MOUNT_ID)  # opens the mount
+        made = Storage(worker)
+        yield made
+
+
+async def test_a_read_joins_the_fetch_in_flight_and_shares_its_error(storage: Storage) -> None:
     storage.answers.clear()
     storage.missing.add(2)
     await storage.hint(1, 2, 1)
@@ -197,45 +207,46 @@ async def test_a_read_joins_the_fetch_in_flight_and_shares_its_error() -> None:
     storage.answers.set()
     first, second = await asyncio.gather(*reads, return_exceptions=True)
     assert (first, type(second)) == (None, NotFound)
-    assert (storage.reads, storage.ahead.held_bytes) == ({1: 1, 2: 1}, 0)
+    assert (storage.reads, storage.held_count) == ({1: 1, 2: 1}, 0)
 
 
-async def test_hints_for_cached_blocks_and_late_ones_fetch_nothing() -> None:
+async def test_hints_for_cached_blocks_and_late_ones_fetch_nothing(
+    storage: Storage, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A data loader's processes may read a file before the hint of its sampler arrives."""
-    storage = Storage()
-    storage.cached.add(1)
+    await storage.worker.write_block(1, bytes(SIZE))
     await storage.read(2)
     await storage.hint(1, 2)
     assert storage.reads == {2: 1}
-    storage.now_s += fetched_ahead.OVERTAKEN_WITHIN_S
+    monkeypatch.setattr(fetched_ahead, "OVERTAKEN_WITHIN_S", 0)
     await storage.hint(2)
     assert storage.reads == {2: 2}, "the next epoch"
     await storage.read(2, "s3://bucket/other")
     assert storage.reads == {2: 3}, "another object never gets these bytes"
 
 
-async def test_memory_is_bounded_and_released(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fetched_ahead, "HELD_BYTES_MAX", 3 * SIZE)
-    storage = Storage()
-    await storage.hint(1, 2, 3, 4)
-    assert (set(storage.reads), storage.ahead.held_bytes) == ({1, 2, 3}, 3 * SIZE)
-    storage.cached.add(2)  # so its reader loses nothing
+async def test_memory_is_bounded_and_released(storage: Storage, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(budget, "BYTES_PER_USE_MAX", 3 * COUNTED_BYTES)
+    await storage.hint(1, 2, 3)
+    assert (set(storage.reads), storage.held_count) == ({1, 2, 3}, 3)
+    await storage.worker.write_block(2, bytes(SIZE))  # so its reader loses nothing
     await storage.hint(5, 6)
+    assert (set(storage.reads), storage.held_count) == ({1, 2, 3, 5}, 3)
     for block_id in (1, 3, 5):
         await storage.read(block_id)
-    assert (storage.reads, storage.ahead.held_bytes) == (dict.fromkeys((1, 2, 3, 5), 1), 0)
-    monkeypatch.setattr(fetched_ahead, "AHEAD_HELD_S", 0)
+    assert (storage.reads, storage.held_count) == (dict.fromkeys((1, 2, 3, 5), 1), 0)
+    monkeypatch.setattr(memory_fetch, "AHEAD_HELD_S", 0)
     await storage.hint(7)
     for _ in range(3):
         await asyncio.sleep(0)
-    assert storage.ahead.held_bytes == 0, "its client has died"
+    assert storage.held_count == 0, "its client has died"
 
 
-async def test_blocks_that_reads_have_hinted_stay_for_them_and_give_way(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_blocks_that_reads_have_hinted_stay_for_them_and_give_way(
+    storage: Storage, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Readers of archives repeat some bytes and skip others, which must neither cost a fetch nor end all hints."""
-    monkeypatch.setattr(fetched_ahead, "HELD_BYTES_MAX", 4 * SIZE)
-    monkeypatch.setattr(fetched_ahead, "FETCHES_MAX", 2)
-    storage = Storage()
+    monkeypatch.setattr(budget, "BYTES_PER_USE_MAX", 4 * COUNTED_BYTES)
     await storage.hint(100)
     for block_id in range(1, 11):
         for step, offset in enumerate((0, 0, 30, 30, 60)):
@@ -247,9 +258,7 @@ async def test_blocks_that_reads_have_hinted_stay_for_them_and_give_way(monkeypa
     assert storage.reads == dict.fromkeys((*range(1, 11), 100, 101), 1)
 
 
-async def test_a_reader_does_not_queue_behind_hints(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fetched_ahead, "FETCHES_MAX", 2)
-    storage = Storage()
+async def test_a_reader_does_not_queue_behind_hints(storage: Storage) -> None:
     storage.answers.clear()
     await storage.hint(1, 2, 3, 4)
     read = asyncio.create_task(storage.read(4))
@@ -260,3 +269,22 @@ async def test_a_reader_does_not_queue_behind_hints(monkeypatch: pytest.MonkeyPa
     for block_id in (1, 2, 3):
         await storage.read(block_id)
     assert storage.reads == dict.fromkeys((1, 2, 3, 4), 1)
+
+
+async def test_a_hint_fetches_the_ranges_of_a_block_at_once_and_counts_for_its_reader(
+    storage: Storage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
+    monkeypatch.setattr("pyalluxio.worker.ufs.stored_ranges.RANGE_BYTES", 40)
+    worker, content = storage.worker, bytes(range(SIZE))
+    (worker.ufs / "file").write_bytes(content)
+    block = ReadRange(1, 0, SIZE, UfsBlock("s3://bucket/file", 0, SIZE, MOUNT_ID, no_cache=False))
+    storage.answers.clear()
+    await call(worker, "FetchAhead", block)
+    await until(lambda: storage.reads[1] == 3)
+    storage.answers.set()
+    await until(lambda: worker.committed == {1: SIZE})
+    counted = worker.metrics.values()
+    assert await get_block(worker.channel, block, 30) == content
+    assert (worker.metrics.values(), storage.held_count) == (counted, 0)
+    assert await worker.read_block(1, 0, SIZE) == content

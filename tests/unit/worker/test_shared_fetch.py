@@ -22,7 +22,7 @@ from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk import open_pages, page_file
 from pyalluxio.worker.disk.block_io import ReadFile, failed, write_all
-from pyalluxio.worker.ufs import shared_fetch, small_objects, stored_ranges
+from pyalluxio.worker.ufs import budget, shared_fetch, stored_ranges
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlockReader, UfsBlocks
 from tests.support.waiting import until
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
@@ -98,7 +98,7 @@ async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     monkeypatch.setattr(UfsBlocks, "open", open_range)
     monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
     monkeypatch.setattr(stored_ranges, "RANGE_BYTES", 100)
-    monkeypatch.setattr(small_objects, "SMALL_BLOCK_BYTES_MAX", 10)
+    monkeypatch.setattr("pyalluxio.worker.ufs.fetches.SMALL_BLOCK_BYTES_MAX", 10)
     monkeypatch.setattr(checksums, "SPAN_BYTES", 50)
     monkeypatch.setattr(checksums, "PIECE_BYTES", 10)
     monkeypatch.setattr(shared_fetch, "PIECE_BYTES_MAX", 30)
@@ -239,7 +239,7 @@ async def test_a_refused_block_is_read_in_parallel_ranges(
 ) -> None:
     """A scan that the cache turns away must be as fast as one that it takes, within a bound on memory."""
     store = bucket.worker.blocks.store
-    monkeypatch.setattr(stored_ranges, "BUFFERED_MAX", 5)
+    monkeypatch.setattr(budget, "BYTES_MAX", 500)
     if why == "no space":
         monkeypatch.setattr(store.directories[0], "capacity_bytes", 1000)
     else:

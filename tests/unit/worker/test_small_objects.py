@@ -14,11 +14,11 @@ from pyalluxio.client.read.block_reader import ReadRange, UfsBlock, get_block
 from pyalluxio.errors import BlockDoesNotExist, OutOfRange, ResourceExhausted
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs.objects.objects import Fetched, Stored
+from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
-from pyalluxio.worker.rpc.read_stream import ReadStreams
-from pyalluxio.worker.ufs import small_objects
-from pyalluxio.worker.ufs.small_objects import OVERHEAD_BYTES, SmallObjects
+from pyalluxio.worker.ufs import budget, fetches, memory_fetch
+from pyalluxio.worker.ufs.memory_fetch import OVERHEAD_BYTES
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from tests.support.waiting import until
@@ -32,7 +32,7 @@ class Site:
     """A worker whose under storage counts as a bucket, and answers when it may."""
 
     worker: WorkerUnderTest
-    small: SmallObjects
+    fetches: fetches.Fetches
 
     def __init__(self) -> None:
         self.request_count = 0
@@ -49,12 +49,12 @@ class Site:
 
     async def look_up(self, block_id: BlockId = A, length_max: int = 1000, content_hash: str | None = None) -> Any:
         block = StoredBlock(block_id, MOUNT_ID, "file", 0, length_max)
-        return await self.small.look_up(block, with_attributes=False, content_hash=content_hash)
+        return await self.fetches.look_up(block, with_attributes=False, content_hash=content_hash)
 
 
 @pytest.fixture
 async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Site]:
-    made, opened, init = Site(), UfsBlocks.open, ReadStreams.__init__
+    made, opened = Site(), UfsBlocks.open
 
     async def open_range(self: UfsBlocks, *where: Any) -> Any:
         await made.request()
@@ -64,19 +64,15 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
         await made.request()
         return Fetched(Stored(path, len(CONTENT), 0, "v1"), CONTENT if length_max >= len(CONTENT) else None), "s3://b/"
 
-    def remember(self: ReadStreams, *parts: Any, **options: Any) -> None:
-        init(self, *parts, **options)
-        made.small = self.small
-
     monkeypatch.setattr(UfsBlocks, "open", open_range)
     monkeypatch.setattr(UfsBlocks, "fetch", fetch)
     monkeypatch.setattr(UfsBlocks, "is_bucket", lambda *_: asyncio.sleep(0, True))
-    monkeypatch.setattr(ReadStreams, "__init__", remember)
     async with running_worker(tmp_path) as made.worker:
         (made.worker.ufs / "file").write_bytes(CONTENT)
+        made.fetches = made.worker.reads.fetches
         yield made
-        await made.small.close()
-        assert not made.small.held_bytes
+        await made.fetches.close()
+        assert not made.fetches.budget.used_bytes
 
 
 async def test_readers_share_one_request_and_do_not_wait_for_the_cache(
@@ -98,7 +94,7 @@ async def test_readers_share_one_request_and_do_not_wait_for_the_cache(
     assert (site.request_count, site.worker.committed) == (1, {})
     has_space.set()
     await until(lambda: site.worker.committed == {A: len(CONTENT)})
-    assert not site.small.held_bytes
+    assert not site.fetches.budget.used_bytes
     assert (await site.read(), site.request_count) == (CONTENT, 1)
 
 
@@ -117,35 +113,35 @@ async def test_the_master_is_asked_only_for_another_version_than_the_client_s(si
 async def test_content_that_is_not_admitted_serves_one_read(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(type(site.worker.blocks.store), "admits", lambda *_: False)
     await site.look_up()
-    assert (await site.read(), site.request_count, site.small.held_bytes) == (CONTENT, 1, 0)
+    assert (await site.read(), site.request_count, site.fetches.budget.used_bytes) == (CONTENT, 1, 0)
     assert (await site.read(), site.request_count, site.worker.committed) == (CONTENT, 2, {})
 
 
 async def test_content_without_a_reader_expires_uncached(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_objects, "HELD_S", 0.01)
+    monkeypatch.setattr(memory_fetch, "HELD_S", 0.01)
     await site.look_up()
-    await until(lambda: not site.small.held_bytes)
+    await until(lambda: not site.fetches.budget.used_bytes)
     assert not site.worker.committed
 
 
 async def test_a_client_may_come_before_or_after_the_master(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_objects, "LOOK_UP_WAIT_S", 600)
-    early = asyncio.ensure_future(site.small.looked_up_bytes(A))
+    monkeypatch.setattr(fetches, "LOOK_UP_WAIT_S", 600)
+    early = asyncio.ensure_future(site.fetches.looked_up_bytes(A))
     await asyncio.sleep(0)
     await site.look_up()
     assert await early == len(CONTENT)
     assert (await site.look_up(B, length_max=10)).content is None
     with pytest.raises(BlockDoesNotExist):
-        await site.small.looked_up_bytes(B)
+        await site.fetches.looked_up_bytes(B)
 
 
 async def test_content_of_another_version_is_not_held(site: Site) -> None:
     await site.look_up(content_hash="v0")
-    assert await site.small.held(A, 0, 1000, no_cache=False) is None
+    assert (await site.read(), site.request_count) == (CONTENT, 2)
 
 
 async def test_the_memory_is_bounded(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_objects, "BYTES_MAX", len(CONTENT) + OVERHEAD_BYTES)
+    monkeypatch.setattr(budget, "BYTES_MAX", len(CONTENT) + OVERHEAD_BYTES)
     await site.look_up(BlockId(7 << 24))
     site.answers.clear()
     first = asyncio.ensure_future(site.read())  # it takes the room of the content that has no reader
@@ -154,7 +150,7 @@ async def test_the_memory_is_bounded(site: Site, monkeypatch: pytest.MonkeyPatch
         await site.look_up(BlockId(8 << 24))
     second = asyncio.ensure_future(site.read(B))
     await until(lambda: site.request_count == 3)
-    assert site.small.held_bytes == small_objects.BYTES_MAX
+    assert site.fetches.budget.used_bytes == budget.BYTES_MAX
     site.answers.set()
     assert await asyncio.gather(first, second) == [CONTENT] * 2
 
@@ -186,9 +182,28 @@ async def test_a_write_that_the_disk_refuses(
 
     monkeypatch.setattr(block_files, "write_all", refuse_once)
     assert await site.read() == CONTENT
-    await until(lambda: not site.small.held_bytes)
+    await until(lambda: not site.fetches.budget.used_bytes)
     kept = A if is_cached else B
     assert blocks.store.used_bytes_on_tiers() == {"MEM": blocks.store.committed(kept).length_bytes}
     top = Path(blocks.files.directory(blocks.store.locations[0]))
     assert not [path for path in top.rglob("*") if path.is_file() and path.stat().st_size == 10]
     assert (await site.read(), site.request_count) == (CONTENT, 1 if is_cached else 2)
+
+
+@pytest.mark.parametrize(("length_max", "request_count"), [(1000, 1), (10, 2)])
+async def test_a_load_joins_a_lookup_that_has_the_content(
+    site: Site, monkeypatch: pytest.MonkeyPatch, length_max: int, request_count: int
+) -> None:
+    monkeypatch.setattr(type(site.worker.blocks.store), "admits", lambda *_: False)
+    await site.look_up(length_max=length_max)
+    block = pb.Block(block_id=A, length=len(CONTENT), ufs_path=str(site.worker.ufs / "file"), mountId=MOUNT_ID)
+    request = pb.LoadRequest(blocks=[block], options=pb.UfsReadOptions(tag="load", position_short=False))
+    assert (await site.worker.unary("Load", request)).status == pb.SUCCESS
+    assert (site.request_count, site.worker.committed) == (request_count, {A: len(CONTENT)})
+    assert not site.fetches.running
+
+
+async def test_the_lookup_of_a_large_file_does_not_keep_its_pages_from_the_cache(site: Site) -> None:
+    await site.look_up(length_max=10)
+    await site.fetches.cache(StoredBlock(A, MOUNT_ID, str(site.worker.ufs / "file"), 0, len(CONTENT)), 0, 10)
+    await until(lambda: A in site.worker.committed)

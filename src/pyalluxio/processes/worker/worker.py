@@ -211,7 +211,7 @@ async def _serve(conf: Configuration) -> None:
         spares = SpareReplicas(blocks.store, peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"))
         service, cache_requests = _service(conf, link, blocks, mounts, reporting, metrics, address, peers, spares)
         on_exit.push_async_callback(service.writes.head_starts.close)
-        on_exit.push_async_callback(service.reads.small.close)
+        on_exit.push_async_callback(service.reads.fetches.close)
         cache_requests.start()
         on_exit.push_async_callback(cache_requests.close)
         pins = PinList(link, blocks, timeout_s=_timeout_s(conf, REPORT_TIMEOUT_S))
@@ -432,12 +432,8 @@ def _service(
         commit_small=reporting.commit_fetched,
     )
     cache_requests = CacheRequests(
-        blocks,
-        mounts,
-        ufs_blocks,
         reads.fetches,
-        reporting.commit,
-        metrics,
+        mounts,
         own_hosts=_own_hosts(conf),
         own_port=lambda: address.rpcPort,
         channel_options=channel_options(conf, streaming=True),

@@ -42,17 +42,14 @@ from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.disk.local_blocks import LocalBlocks, new_session
+from pyalluxio.worker.disk.local_blocks import new_session
 from pyalluxio.worker.disk.scrub import scrub, sum_of
-from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.parallel_tasks import ParallelTasks
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
-from pyalluxio.worker.rpc.read_stream import Commit
 from pyalluxio.worker.rpc.stream_calls import check_block_id
 from pyalluxio.worker.store import CommittedBlock, Role
-from pyalluxio.worker.ufs.shared_fetch import SharedFetches
+from pyalluxio.worker.ufs.fetches import Fetches
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
-from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
 log = logging.getLogger(__name__)
@@ -73,10 +70,7 @@ _RETRYABLE = frozenset({Status.UNAVAILABLE, Status.CANCELLED, Status.RESOURCE_EX
 class CacheOrigin(Struct, frozen=True):
     """The source of a block; without a worker, the under storage."""
 
-    length_bytes: int
-    ufs_path: str
-    offset_in_file: int
-    mount_id: int
+    block: StoredBlock
     worker: str = ""  # "host:port"
     ufs_options: Any = None  # passed on to that worker
     is_moving: bool = False  # the other worker is being removed, and this copy may be the only one then
@@ -91,12 +85,8 @@ class CacheRequests:
 
     def __init__(
         self,
-        blocks: LocalBlocks,
+        fetches: Fetches,
         mounts: UfsMounts,
-        ufs_blocks: UfsBlocks,
-        fetches: SharedFetches,
-        commit: Commit,
-        metrics: WorkerMetrics,
         *,
         own_hosts: Collection[str],
         own_port: Callable[[], int] = lambda: 0,
@@ -109,23 +99,20 @@ class CacheRequests:
     ) -> None:
         self._relay = relay
         self._note_spare = note_spare
-        self._blocks = blocks
+        self._blocks = fetches.blocks
         self._mounts = mounts
-        self._ufs_blocks = ufs_blocks
         self._fetches = fetches
-        self._commit = commit
-        self._metrics = metrics
+        self._metrics = fetches.metrics
         self._own_hosts = frozenset(own_hosts)
         self._own_port = own_port  # 0: no other worker is on these hosts
         self._channel_options = channel_options
         self._report_changes = report_changes
         self._reads = asyncio.Semaphore(tasks_max)
         self._tasks = ParallelTasks("cache", IN_WORK_PER_READ * tasks_max, self._work)
-        self._comparing = ParallelTasks("compare", 1, lambda: fetches.whole_objects.run(self._replace_stored))
+        self._comparing = ParallelTasks("compare", 1, lambda: fetches.whole_objects.run(self._replace_if_other))
         self._queue: asyncio.Queue[tuple[BlockId, CacheOrigin, asyncio.Future[None]]] = asyncio.Queue(queue_max)
-        self._wanted: dict[BlockId, asyncio.Future[None]] = {}
-        # Other requests must not rely on these, which may end without a block.
-        self._wanted_spare: dict[BlockId, asyncio.Future[None]] = {}
+        # By block, and by whether it is for a spare replica: those may end without a block, so no others rely on them.
+        self._wanted: dict[tuple[BlockId, bool], asyncio.Future[None]] = {}
 
     def start(self) -> None:
         self._tasks.start()
@@ -157,12 +144,14 @@ class CacheRequests:
         if request.blockIdsToSum:
             return await self._sums(request.blockIdsToSum, wants_md5=request.wantsMd5)
         if request.blocksToCompare:
-            replaced = [await self._replace_if_other(block) for block in request.blocksToCompare]
+            replaced = [await self._replace_if_other(_stored(block)) for block in request.blocksToCompare]
             return pb.LoadResponse(status=pb.SUCCESS, mendedBlocks=sum(replaced))
         if not request.blocks and self._report_changes is not None:
             await self._report_changes()
         failures = []
-        results = await asyncio.gather(*(self._load_one(block, request.options.user) for block in request.blocks))
+        results = await asyncio.gather(
+            *(self._load_one(_stored(block), request.options.user) for block in request.blocks)
+        )
         for block, error in zip(request.blocks, results, strict=True):
             if error is not None:
                 is_retryable = error.status in _RETRYABLE
@@ -199,28 +188,22 @@ class CacheRequests:
     async def _sums(self, block_ids: Sequence[int], *, wants_md5: bool) -> Any:
         response = pb.LoadResponse(status=pb.SUCCESS)
         for block_id in block_ids:
-            await self._fetches.whole_objects.compare(BlockId(block_id), self._replace_stored)  # not meanwhile
+            await self._fetches.whole_objects.compare(BlockId(block_id), self._replace_if_other)  # not meanwhile
             response.sums.append(await sum_of(self._blocks, BlockId(block_id), wants_md5=wants_md5))
             await asyncio.sleep(0)
         return response
 
-    async def _replace_stored(self, stored: StoredBlock) -> bool:
-        block_id, mount_id, path, offset, length = stored
-        return await self._replace_if_other(
-            pb.Block(block_id=block_id, mountId=mount_id, ufs_path=path, offset_in_file=offset, length=length)
-        )
-
-    async def _replace_if_other(self, block: Any) -> bool:
+    async def _replace_if_other(self, block: StoredBlock) -> bool:
         """Load a block again if the same version of its file has other bytes in the under storage; return whether."""
-        block_id = BlockId(block.block_id)
+        block_id = block.block_id
         cached = await sum_of(self._blocks, block_id, wants_md5=False)
         if not cached or not block.ufs_path:
             return False
-        crc, place = 0, (block.mountId, block.ufs_path, block.offset_in_file, block.length)
-        async with self._reads, await self._ufs_blocks.open(block_id, *place) as source:
-            for offset in range(0, block.length, PIECE_BYTES):
-                crc = crc32c(await source.read(min(PIECE_BYTES, block.length - offset)), crc)
-            self._metrics.count_fetch(block_id, block.length, source.mount_uri)
+        crc = 0
+        async with self._reads, await self._fetches.ufs_blocks.open(*block) as source:
+            for offset in range(0, block.length_bytes, PIECE_BYTES):
+                crc = crc32c(await source.read(min(PIECE_BYTES, block.length_bytes - offset)), crc)
+            self._metrics.count_fetch(block_id, block.length_bytes, source.mount_uri)
             await source.confirm()
         if f"{crc:08x}" == cached:
             return False
@@ -231,14 +214,13 @@ class CacheRequests:
             raise error
         return True
 
-    async def _load_one(self, block: Any, user: str = "") -> AlluxioError | None:
+    async def _load_one(self, block: StoredBlock, user: str = "") -> AlluxioError | None:
         try:
             check_block_id(block.block_id, "Load")
-            mount = await self._mounts.get(block.mountId)
+            mount = await self._mounts.get(block.mount_id)
             path = block.ufs_path and mount.path_below(block.ufs_path)
-            source = CacheOrigin(block.length, path, block.offset_in_file, block.mountId, user=user or current_user())
-            source = replace(source, is_for_master=not user)
-            await self._enqueue(BlockId(block.block_id), source, wait_for_room=True)
+            source = CacheOrigin(block._replace(ufs_path=path), user=user or current_user(), is_for_master=not user)
+            await self._enqueue(block.block_id, source, wait_for_room=True)
         except AlluxioError as error:
             return error
         return None
@@ -266,7 +248,7 @@ class CacheRequests:
             self._expect(block_id, source)
             if source.worker:
                 source = replace(source, is_spare=True, is_hot=getattr(request, "isHot", False))
-            elif source.ufs_path:
+            elif source.block.ufs_path:
                 is_passed_on = self._relay is not None and await self._relay.pass_on(request)
                 if is_passed_on or not self._blocks.store.admits(block_id, request.length):
                     return
@@ -288,14 +270,15 @@ class CacheRequests:
         worker = "" if is_own else f"{request.source_host}:{request.source_port}"
         # Clients request spare copies without waiting for them.
         is_moving = bool(worker) and not path and not getattr(request, "async", True)
-        return CacheOrigin(request.length, path, options.offset_in_file, options.mountId, worker, options, is_moving)
+        block = StoredBlock(request.block_id, options.mountId, path, options.offset_in_file, request.length)
+        return CacheOrigin(block, worker, options, is_moving)
 
     async def _enqueue(self, block_id: BlockId, source: CacheOrigin, *, wait_for_room: bool = False) -> None:
         """Wait until the block is here. It was asked for explicitly, so it is kept like one that is read often."""
         self._blocks.store.assign_role(block_id, Role.KEPT)
         if self._blocks.store.committed(block_id) is not None:
             return
-        running = self._wanted.get(block_id)
+        running = self._wanted.get((block_id, False))
         if running is not None:
             try:
                 await asyncio.wait_for(asyncio.shield(running), WAIT_FOR_OTHER_S)
@@ -323,7 +306,7 @@ class CacheRequests:
             self._blocks.store.assign_role(block_id, Role.KEPT)
 
     def _add(self, block_id: BlockId, source: CacheOrigin) -> asyncio.Future[None]:
-        running = self._wanted.get(block_id) or (self._wanted_spare.get(block_id) if source.is_spare else None)
+        running = self._wanted.get((block_id, False)) or self._wanted.get((block_id, source.is_spare))
         if running is not None:
             return running
         if self._queue.full():
@@ -339,9 +322,8 @@ class CacheRequests:
     def _want(self, block_id: BlockId, *, is_spare: bool = False) -> asyncio.Future[None]:
         """Return a future that is done when the block is here; requests for the same block share it."""
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        wanted = self._wanted_spare if is_spare else self._wanted
-        wanted[block_id] = done
-        done.add_done_callback(lambda _: wanted.pop(block_id, None))
+        self._wanted[block_id, is_spare] = done
+        done.add_done_callback(lambda _: self._wanted.pop((block_id, is_spare), None))
         done.add_done_callback(_retrieve)
         return done
 
@@ -371,8 +353,8 @@ class CacheRequests:
         done.set_exception(error)
 
     async def _fetch(self, block_id: BlockId, source: CacheOrigin) -> None:
-        count_for(source.user)  # whose part of the storage's limits it uses
         """Copy a block here and report it to the master. Raises the error of the source or of the store."""
+        count_for(source.user)  # whose part of the storage's limits it uses
         if source.is_spare:
             block = await self._copy_spare(block_id, source)
         else:
@@ -382,12 +364,12 @@ class CacheRequests:
                 block = await self._copy(block_id, source)
         if block is not None:
             try:
-                await self._commit(block)
+                await self._fetches.commit(block)
             finally:
                 if block.role is Role.REPLICA:
                     self._note_spare(block_id)
             self._metrics.add(counters.CACHE_SUCCEEDED_BLOCKS)
-            self._metrics.add(counters.CACHE_BLOCKS_SIZE, source.length_bytes)
+            self._metrics.add(counters.CACHE_BLOCKS_SIZE, source.block.length_bytes)
 
     async def _copy_spare(self, block_id: BlockId, source: CacheOrigin) -> CommittedBlock | None:
         """Copy a block from the worker that has it; return None if there is no free space, or it has no whole block.
@@ -395,19 +377,22 @@ class CacheRequests:
         Official clients also name the block's place in the storage, and expect the block to be cached in any case.
         Then the worker that has fetched for them completes it.
         """
-        for pause_s in SPARE_PAUSES_S[:1] if source.ufs_path else SPARE_PAUSES_S:
+        only_cached = replace(source, block=source.block._replace(ufs_path=""), ufs_options=None)
+        for pause_s in SPARE_PAUSES_S[:1] if source.block.ufs_path else SPARE_PAUSES_S:
             await asyncio.sleep(pause_s)
             with suppress(NotFound):
                 async with self._reads:
-                    return await self._copy(block_id, replace(source, ufs_path="", ufs_options=None))
-        if not source.ufs_path:
+                    return await self._copy(block_id, only_cached)
+        if not source.block.ufs_path:
             return None
         relay = self._relay
-        if relay is not None and (owner := await relay.owner_behind(block_id, source.length_bytes, source.worker)):
+        if relay is not None and (
+            owner := await relay.owner_behind(block_id, source.block.length_bytes, source.worker)
+        ):
             is_own = relay.peers.is_own(owner)
             source = replace(source, worker="" if is_own else owner.address.target, is_spare=not is_own)
             self._expect(block_id, source)
-            if is_own and not self._blocks.store.admits(block_id, source.length_bytes):
+            if is_own and not self._blocks.store.admits(block_id, source.block.length_bytes):
                 return None
         with suppress(NotFound):  # that worker has not admitted the block
             async with self._reads:
@@ -417,7 +402,7 @@ class CacheRequests:
     def _expect(self, block_id: BlockId, source: CacheOrigin) -> None:
         """Tell the store who is charged. For a copy that a server wants, the master is asked."""
         user = None if source.is_hot or source.is_moving or source.is_for_master else source.user
-        self._blocks.store.shares.expect(block_id, user, source.ufs_path)
+        self._blocks.store.shares.expect(block_id, user, source.block.ufs_path)
 
     def _has_free_space(self, length_bytes: int) -> bool:
         store = self._blocks.store
@@ -425,31 +410,28 @@ class CacheRequests:
 
     async def _copy(self, block_id: BlockId, source: CacheOrigin) -> CommittedBlock | None:
         """Copy a block here; return None if it is here, another stream is writing it, or it is a needless spare."""
-        if self._blocks.store.committed(block_id) is not None or block_id in self._fetches.loading:
+        if self._blocks.store.committed(block_id) is not None or self._fetches.is_loading(block_id):
             return None
         self._expect(block_id, source)
+        if not source.is_spare and (kept := await self._fetches.keep_from_memory(source.block)) is not None:
+            return kept
         cached = self._blocks.store.partial(block_id)
         is_fetched = block_id in self._fetches.running
-        if source.is_spare and (is_fetched or not (source.is_hot or self._has_free_space(source.length_bytes))):
+        if source.is_spare and (is_fetched or not (source.is_hot or self._has_free_space(source.block.length_bytes))):
             return None
         # A peer sends the whole block, which replaces the pages here, unless they are being read.
         is_shared = is_fetched or (cached is not None and (cached.readers or not source.worker))
-        if is_shared and source.ufs_path and not source.is_spare:
-            stored = StoredBlock(block_id, source.mount_id, source.ufs_path, source.offset_in_file, source.length_bytes)
+        if is_shared and source.block.ufs_path and not source.is_spare:
             with suppress(OutOfSpace):  # in the directory of the pages; the whole block may fit into another
                 self._metrics.add(counters.CACHE_UFS_BLOCKS)
-                return await self._fetches.complete(stored, source.user)
-        ended = self._fetches.loading[block_id] = asyncio.Event()
-        try:
+                return await self._fetches.complete(source.block, source.user)
+        with self._fetches.loading(block_id):
             return await self._write(block_id, source)
-        finally:
-            self._fetches.loading.pop(block_id, None)
-            ended.set()
 
     async def _write(self, block_id: BlockId, source: CacheOrigin) -> CommittedBlock | None:
         session = new_session()
         try:
-            await self._blocks.create(session, block_id, source.length_bytes, pin=source.is_moving, is_copy=True)
+            await self._blocks.create(session, block_id, source.block.length_bytes, pin=source.is_moving, is_copy=True)
         except BlockAlreadyExists:
             return None
         try:
@@ -469,27 +451,25 @@ class CacheRequests:
         finally:
             writer.close()
             await pieces.aclose()  # type: ignore[attr-defined]
-        if writer.position != source.length_bytes:
+        if writer.position != source.block.length_bytes:
             raise Unavailable(
-                f"Block {block_id} should have {source.length_bytes} bytes; its source sent {writer.position}."
+                f"Block {block_id} should have {source.block.length_bytes} bytes; its source sent {writer.position}."
             )
         return writer.checksums
 
     async def _from_ufs(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
-        rest = source.length_bytes
-        opened = await self._ufs_blocks.open(block_id, source.mount_id, source.ufs_path, source.offset_in_file, rest)
-        async with opened:
+        rest = source.block.length_bytes
+        async with await self._fetches.ufs_blocks.open(*source.block) as opened:
             while rest > 0:
                 piece = await opened.read(min(PIECE_BYTES, rest))
                 self._metrics.count_fetch(block_id, len(piece), opened.mount_uri, source.user)
                 rest -= len(piece)
                 yield piece
             await opened.confirm()
-        stored = StoredBlock(block_id, source.mount_id, source.ufs_path, source.offset_in_file, source.length_bytes)
-        self._fetches.whole_objects.add(stored, opened)
+        self._fetches.whole_objects.add(source.block, opened)
 
     async def _from_worker(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
-        request = pb.ReadRequest(block_id=block_id, offset=0, length=source.length_bytes, chunk_size=CHUNK_BYTES)
+        request = pb.ReadRequest(block_id=block_id, offset=0, length=source.block.length_bytes, chunk_size=CHUNK_BYTES)
         request.wantsChecksum = True
         if source.ufs_options is not None:
             request.open_ufs_block_options.CopyFrom(source.ufs_options)
@@ -498,7 +478,7 @@ class CacheRequests:
             stream = await channel.stream(method("alluxio.grpc.block.BlockWorker", "ReadBlock"), REMOTE_READ_TIMEOUT_S)
             position = crc = 0
             await stream.write(request)
-            while position < source.length_bytes and (response := await stream.read()) is not None:
+            while position < source.block.length_bytes and (response := await stream.read()) is not None:
                 data = response.chunk.data
                 position, crc = position + len(data), crc32c(data, crc)
                 request.offset_received = position
@@ -513,6 +493,10 @@ class CacheRequests:
                 require_sent(last.crc32c, crc, f"block {block_id}")
         finally:
             await channel.close()
+
+
+def _stored(block: Any) -> StoredBlock:
+    return StoredBlock(block.block_id, block.mountId, block.ufs_path, block.offset_in_file, block.length)
 
 
 def _retrieve(done: asyncio.Future[None]) -> None:

@@ -37,7 +37,7 @@ class FirstReadService:
         block = StoredBlock(BlockId(request.blockId), request.mountId, request.ufsPath, 0, request.lengthMax)
         known_hash = request.contentHash if request.HasField("contentHash") else None
         try:
-            fetched = await self._reads.small.look_up(
+            fetched = await self._reads.fetches.look_up(
                 block, with_attributes=request.withAttributes, content_hash=known_hash
             )
         except AlluxioError as error:
@@ -56,7 +56,7 @@ class FirstReadService:
 
     async def get_looked_up(self, request: Any, call: Any) -> bytes:
         check_block_id(request.blockId, "GetLookedUp")
-        length = await self._reads.small.looked_up_bytes(BlockId(request.blockId))
+        length = await self._reads.fetches.looked_up_bytes(BlockId(request.blockId))
         if length > LOOKED_UP_BYTES_MAX:
             raise InvalidArgument(f"Block {request.blockId} has more than {LOOKED_UP_BYTES_MAX} bytes; use ReadBlock.")
         whole = ReadRequest(block_id=request.blockId, length=length)
@@ -65,6 +65,6 @@ class FirstReadService:
             return await source.response(length, is_summed=True)
 
     async def await_cached(self, request: Any, call: Any) -> Any:
-        await self._reads.small.until_kept()
+        await self._reads.fetches.until_kept()
         await self._report()
         return AwaitCachedResponse()

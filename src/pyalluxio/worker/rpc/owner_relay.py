@@ -75,7 +75,7 @@ class OwnerRelay:
         """is_limited  returns whether the mount with this id has limits"""
         self.is_limited = is_limited
         self.peers = peers
-        self._spares = spares
+        self.spares = spares
         self._avoided_until_s: dict[int, float] = {}  # by worker id
 
     async def target_of(self, request: Any) -> Target | None:
@@ -83,7 +83,7 @@ class OwnerRelay:
         block_id, options = request.block_id, request.open_ufs_block_options
         if not options.ufs_path or request.offset >= options.block_size:
             return None
-        if self._spares.was_spare(block_id) and (holder := await self._holder(block_id)) is not None:
+        if self.spares.was_spare(block_id) and (holder := await self._holder(block_id)) is not None:
             return Target(holder, may_fetch=False)
         if not request.wantsChunkChecksums and not options.no_cache:  # see rule 2
             worker = await self.owner_behind(block_id, options.block_size)
@@ -99,7 +99,7 @@ class OwnerRelay:
                 holders = await self.peers.holders(block_id)
         others = [one for one in self._answering() if one.address in holders and not self.peers.is_own(one)]
         if not others:
-            self._spares.forget(block_id)
+            self.spares.forget(block_id)
         return owner(block_id, others) if others else None
 
     def _answering(self) -> list[WorkerInfo]:

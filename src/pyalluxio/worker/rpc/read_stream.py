@@ -1,13 +1,11 @@
 """ReadBlock: the source of a block, or of a part of it, is a local file or the under storage; `sending` has the stream.
 
-A block that is not here as a whole is read through `shared_fetch`, which has its cached pages and fetches the others.
-If that completes the block, it is committed before the stream ends, so that the next read finds it. Small objects of
-buckets are read through `small_objects` instead.
+A block that is not here as a whole is read through `ufs/fetches.py`. If that completes the block, it is committed
+before the stream ends, so that the next read finds it.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
@@ -17,20 +15,20 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, BlockDoesNotExist
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import count_for, current_user
-from pyalluxio.wire.gen import small_block_pb2
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.blocks import BlockUnreadable
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead, check_hints
+from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block, small_range
 from pyalluxio.worker.rpc.stream_calls import MIGRATE
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.store.heat import Heat
-from pyalluxio.worker.ufs.shared_fetch import Follower, SharedFetches
-from pyalluxio.worker.ufs.small_objects import HeldRange, SmallObjects
+from pyalluxio.worker.ufs.fetches import Fetches
+from pyalluxio.worker.ufs.memory_fetch import HeldRange
+from pyalluxio.worker.ufs.shared_fetch import Follower
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 
@@ -59,9 +57,8 @@ class ReadStreams:
         self._blocks = blocks
         self._metrics = metrics
         self.chunk_bytes_max = chunk_bytes_max
-        self.fetches = SharedFetches(blocks, ufs_blocks, commit, metrics)
-        self.small = SmallObjects(blocks, ufs_blocks, commit_small or commit, metrics)
-        self.ahead = FetchedAhead(self._opened, lambda block_id: blocks.store.committed(block_id) is not None)
+        self.fetches = Fetches(blocks, ufs_blocks, commit, commit_small or commit, metrics)
+        self.ahead = FetchedAhead(self.fetches, self._opened, relay.spares.was_spare if relay else lambda _: False)
 
     def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
         return send_block(requests, self.opened, min(self.chunk_bytes_max, call.chunk_bytes_max))
@@ -70,28 +67,7 @@ class ReadStreams:
         return await small_range(request, self.opened)
 
     async def fetch_ahead(self, request: Any, call: Any) -> Any:
-        if not request.intoCache:
-            return await self.ahead.fetch_ahead(request, call)
-        check_hints(request)
-        await asyncio.gather(*map(self._cache_ahead, request.blocks))
-        return small_block_pb2.FetchAheadResponse()
-
-    async def _cache_ahead(self, request: Any) -> None:
-        """Fetch the pages of a range that a client expects to read, unless the cache would not keep them."""
-        store, options, block_id = self._blocks.store, request.open_ufs_block_options, BlockId(request.block_id)
-        is_here = store.committed(block_id) is not None or block_id in self.fetches.loading
-        if is_here or options.no_cache or options.block_in_ufs_tier:
-            return
-        begin, end, path, length = request.offset, request.offset + request.length, options.ufs_path, options.block_size
-        store.note_read(block_id, length, begin, end, user=current_user(), ufs_path=path, is_ahead=True)
-        self._metrics.active_reads += 1
-        try:
-            stored = StoredBlock(block_id, options.mountId, path, options.offset_in_file, length)
-            await self.fetches.cache(stored, begin, end)
-        except AlluxioError as error:  # the read that follows reports it
-            log.debug("Bytes %d to %d of block %d could not be fetched ahead: %s", begin, end, block_id, error)
-        finally:
-            self._metrics.active_reads -= 1
+        return await self.ahead.fetch_ahead(request)
 
     def opened(self, request: Any) -> AbstractAsyncContextManager[Source]:
         """Give the source of a valid request; a block that is here stays locked meanwhile."""
@@ -167,7 +143,7 @@ class ReadStreams:
         block_id = BlockId(request.block_id)
         options = request.open_ufs_block_options
         end, may_cache = request.offset + request.length, not (options.no_cache or options.block_in_ufs_tier)
-        if block_id in self.fetches.loading and options.ufs_path and may_cache:
+        if self.fetches.is_loading(block_id) and options.ufs_path and may_cache:
             await self.fetches.until_loaded(block_id)
         # If the under storage has a copy, a block that is shorter than the client expects is not read.
         try:
@@ -180,22 +156,15 @@ class ReadStreams:
             if request.isForMending:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own
             return LocalBlock(reader, request.offset, request.length, self._metrics)
-        if held := await self.small.held(block_id, request.offset, end, no_cache=options.no_cache):
+        fetch = self.fetches.in_memory(stored := StoredBlock.of(request))
+        if fetch is not None and (held := await fetch.read(request.offset, end, may_cache=may_cache)):
             return held
         if not options.ufs_path and not options.block_in_ufs_tier:
             raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
         if may_cache and is_copy(request) and self._blocks.store.has_refused(block_id):
             raise BlockDoesNotExist(f"Block {block_id} was not admitted here, and is not fetched again for a copy.")
-        ufs_path, offset_in_file = ("", 0) if options.block_in_ufs_tier else (options.ufs_path, options.offset_in_file)
-        stored = StoredBlock(block_id, options.mountId, ufs_path, offset_in_file, options.block_size)
         end = min(options.block_size, end)
-        has_pages = block_id in self.fetches.running or self._blocks.store.partial(block_id) is not None
-        is_whole = bool(ufs_path) and not request.offset and end == options.block_size
-        if is_whole and not has_pages:
-            held = await self.small.fetched(stored, options.contentHash, no_cache=options.no_cache)
-            if held is not None:
-                return held
-        return self.fetches.follow(stored, request.offset, end, no_cache=options.no_cache)
+        return await self.fetches.read(stored, request.offset, end, options.contentHash, no_cache=options.no_cache)
 
     async def _try_promote(self, block_id: BlockId) -> None:
         """Move the block into the top tier if it is lower; a failure only costs speed."""

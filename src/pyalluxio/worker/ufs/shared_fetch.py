@@ -20,36 +20,24 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import OrderedDict
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from enum import Enum
 from typing import NamedTuple
 
-from pyalluxio.errors import AlluxioError, BlockAlreadyExists, DataLoss, OutOfSpace, UfsFileChanged, Unavailable
-from pyalluxio.ids import BlockId
+from pyalluxio.errors import AlluxioError, BlockAlreadyExists, DataLoss, UfsFileChanged
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import ReadFile, response_with
-from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.open_pages import OpenPages
 from pyalluxio.worker.disk.page_file import Pages, page_bytes, page_count
-from pyalluxio.worker.metrics import WorkerMetrics
-from pyalluxio.worker.store import CommittedBlock, PartialBlock
 from pyalluxio.worker.ufs import stored_ranges
-from pyalluxio.worker.ufs.stored_ranges import RANGES_JOINED_MAX, Buffers, StoredBlock, StoredRanges, UncachedRange
-from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
-from pyalluxio.worker.ufs.whole_objects import WholeObjects
+from pyalluxio.worker.ufs.fetch_table import FetchTable
+from pyalluxio.worker.ufs.stored_ranges import RANGES_JOINED_MAX, StoredBlock, StoredRanges, UncachedRange
 
 log = logging.getLogger(__name__)
 
 PIECE_BYTES_MAX = 2 << 20
 CONNECTIONS_PER_BLOCK_MAX = 16
 BORROWED_MAX = 32
-UNLOCK_WAIT_S = 1.0
-LOAD_WAIT_S = 5.0
-# The checksums of a longer block would take too much memory, and a client may claim any length.
-BLOCK_BYTES_MAX = 16 << 30
 # Each request opens its block, and loading the record of its pages would take longer than a small read. So those of
 # the latest blocks stay in memory: about 30 kB for each block of 64 MB.
 REMEMBERED_MAX = 256
@@ -67,100 +55,6 @@ class Caching(Enum):
     NO_CACHE = "no cache"  # the reader's own choice; it may stop at any time, so only one connection is used
 
 
-class SharedFetches:
-    """The fetches of one worker."""
-
-    def __init__(
-        self,
-        blocks: LocalBlocks,
-        ufs_blocks: UfsBlocks,
-        commit: Callable[[CommittedBlock], Awaitable[None]],
-        metrics: WorkerMetrics,
-    ) -> None:
-        self.blocks = blocks
-        self.ufs_blocks = ufs_blocks
-        self.commit = commit
-        self.metrics = metrics
-        self.running: dict[BlockId, _Fetch] = {}
-        self.loading: dict[BlockId, asyncio.Event] = {}  # blocks that `CacheRequests` is writing as a whole
-        self.refused: dict[BlockId, list[Follower]] = {}  # readers of blocks that were not admitted
-        self.borrowed_count = 0
-        self.buffers = Buffers()
-        self.whole_objects = WholeObjects(blocks, self.until_loaded)
-        self.remembered: OrderedDict[BlockId, tuple[PartialBlock, Pages]] = OrderedDict()
-
-    def follow(self, block: StoredBlock, begin: int, end: int, *, no_cache: bool = False) -> Follower:
-        """Return a reader of a range of a block that is not here as a whole. Close it."""
-        # An overflowed block is not cached: its file is pinned, and the cache had no space for it.
-        if no_cache or not block.ufs_path or begin >= end:
-            return self._follower(block, begin, end, Caching.NO_CACHE)
-        length = min(page_count(end) * page_bytes(), block.length_bytes) - begin + begin % page_bytes()
-        is_admitted = block.block_id in self.running or self.blocks.store.admits(block.block_id, length)
-        reader = self._follower(block, begin, end, Caching.STORE if is_admitted else Caching.REFUSED)
-        if reader.fetch is None and reader.caching is Caching.REFUSED:
-            self.refused.setdefault(block.block_id, []).append(reader)
-        elif reader.fetch is not None and is_admitted:
-            for earlier in list(self.refused.get(block.block_id, ())):
-                if earlier.position < end and begin < earlier.end:
-                    earlier.share(reader.fetch)
-        return reader
-
-    async def cache(self, block: StoredBlock, begin: int, end: int) -> None:
-        """Fetch the missing pages of a range, if the cache admits them. Raises the error of the storage."""
-        reader = self.follow(block, begin, end)
-        try:
-            if reader.fetch is not None and reader.caching is Caching.STORE:
-                await reader.fetch.ready_bytes(reader, end - begin)
-        finally:
-            await reader.close()
-
-    def forget_refused(self, block_id: BlockId, reader: Follower) -> None:
-        if reader in (readers := self.refused.get(block_id, [])):
-            readers.remove(reader)
-            if not readers:
-                del self.refused[block_id]
-
-    async def until_loaded(self, block_id: BlockId) -> None:
-        """Wait a few seconds for a block that is being loaded, instead of fetching it a second time."""
-        if (ended := self.loading.get(block_id)) is not None:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(ended.wait(), LOAD_WAIT_S)
-
-    async def complete(self, block: StoredBlock, user: str) -> CommittedBlock | None:
-        """Fetch the pages that a partial block lacks; return the whole block, or None if it is written otherwise.
-
-        Raises:   the error of the storage, or of the store.
-        """
-        load = self._follower(block, 0, block.length_bytes, Caching.STORE)
-        load.user = user
-        try:
-            while load.fetch and await load.fetch.ready_bytes(load, block.length_bytes) == block.length_bytes:
-                await load.finish()
-                if load.fetch.task.done():  # otherwise damaged pages are being fetched again
-                    break
-        finally:
-            await load.close()
-        committed = self.blocks.store.committed(block.block_id)
-        if committed is not None or isinstance(load.failure, BlockAlreadyExists):
-            return committed
-        if load.fetch is not None and isinstance(load.failure, OutOfSpace):
-            await asyncio.wait([load.fetch.task], timeout=UNLOCK_WAIT_S)  # so that the caller can replace the pages
-        raise load.failure or Unavailable(f"Block {block.block_id} is being read from another path. Try again.")
-
-    def _follower(self, block: StoredBlock, begin: int, end: int, caching: Caching) -> Follower:
-        fetch, cached = self.running.get(block.block_id), self.blocks.store.partial(block.block_id)
-        if block.length_bytes > BLOCK_BYTES_MAX:
-            fetch, caching = None, Caching.NO_CACHE
-        elif fetch is None and (caching is Caching.STORE or (cached is not None and block.ufs_path and begin < end)):
-            fetch = self.running[block.block_id] = _Fetch(self, block)
-        elif fetch is not None and fetch.ranges.block != block:  # such as by the path from before a rename
-            fetch, caching = None, Caching.NO_CACHE
-        return Follower(self, fetch, fetch.ranges if fetch else self.ranges_of(block), range(begin, end), caching)
-
-    def ranges_of(self, block: StoredBlock) -> StoredRanges:
-        return StoredRanges(self.ufs_blocks, self.metrics, block)
-
-
 class Follower:
     """One request for a range of a block, as a `sending.Source`.
 
@@ -169,7 +63,7 @@ class Follower:
     """
 
     def __init__(
-        self, owner: SharedFetches, fetch: _Fetch | None, ranges: StoredRanges, span: range, caching: Caching
+        self, owner: FetchTable, fetch: PageFetch | None, ranges: StoredRanges, span: range, caching: Caching
     ) -> None:
         self.hit_bytes = self.miss_bytes = 0
         self.fetch = fetch
@@ -198,17 +92,23 @@ class Follower:
         if self.caching is Caching.STORE:
             self.caching, self.failure = Caching.REFUSED, failure
 
-    def share(self, fetch: _Fetch) -> None:
+    def share(self, fetch: PageFetch) -> None:
         """Get the rest from a fetch, instead of by connections of its own."""
         if fetch.ranges.block != self._ranges.block:
             return
-        self._owner.forget_refused(self._ranges.block.block_id, self)
+        self._forget_refusal()
         self._sent_version = self._ranges.version if self.miss_bytes else b""
         self.fetch, self.caching, self._ranges = fetch, Caching.STORE, fetch.ranges
         self._uses_file = self._is_own_obsolete = True
         self._joined_at = fetch.join(self)
         if self._own_read is not None:
             self._own_read.reschedule(0)
+
+    def _forget_refusal(self) -> None:
+        if self in (readers := self._owner.refused.get(self._ranges.block.block_id, [])):
+            readers.remove(self)
+            if not readers:
+                del self._owner.refused[self._ranges.block.block_id]
 
     async def response(self, length_max: int, *, is_summed: bool) -> bytes:
         """Return a ReadResponse with the next bytes; b"" at the end."""
@@ -276,7 +176,7 @@ class Follower:
             end = self.fetch.gap_end(self) if self.fetch is not None and self._uses_file else self.end
             is_long = self.caching is Caching.REFUSED and end - self.position > stored_ranges.RANGE_BYTES
             is_wide = is_long and await self._owner.ufs_blocks.is_bucket(self._ranges.block.mount_id)
-            self._own = UncachedRange(self._ranges, self.position, end, self._owner.buffers if is_wide else None)
+            self._own = UncachedRange(self._ranges, self.position, end, self._owner.budget if is_wide else None)
         own = self._own
         data = await own.read(length_max)
         if own.is_done:
@@ -298,7 +198,7 @@ class Follower:
         if self.fetch is not None:
             self.fetch.leave(self)
         else:
-            self._owner.forget_refused(self._ranges.block.block_id, self)
+            self._forget_refusal()
         if self._own is not None:
             await self._own.close()
 
@@ -310,10 +210,10 @@ class _Request(NamedTuple):
     is_borrowed: bool
 
 
-class _Fetch:
+class PageFetch:
     """A block that has readers. One task, `_run`, makes all decisions; the others only report to it."""
 
-    def __init__(self, owner: SharedFetches, block: StoredBlock) -> None:
+    def __init__(self, owner: FetchTable, block: StoredBlock) -> None:
         self.ranges = owner.ranges_of(block)
         self._owner = owner
         self._block = block
@@ -610,7 +510,7 @@ class _Fetch:
         committed = await pages.complete()
         if self.ranges.first is not None:
             self._owner.whole_objects.add(self._block, self.ranges.first)
-        self._unlist()
+        self._owner.unlist(self._block.block_id, self)
         try:
             await self._owner.commit(committed)
         except AlluxioError as error:  # the next registration or heartbeat reports the block
@@ -624,7 +524,7 @@ class _Fetch:
                 task.cancel()
             owner.borrowed_count -= sum(request.is_borrowed for request in self._requests.values())
             await asyncio.gather(*tasks, return_exceptions=True)
-        self._unlist()
+        self._owner.unlist(self._block.block_id, self)
         if pages is not None and pages.whole is None:
             if failure is None and pages.is_sealed and PRESENT in self._states:
                 self._remember(pages)
@@ -649,10 +549,6 @@ class _Fetch:
         remembered[self._block.block_id] = pages.block, Pages(numbers, pages.checksums, self.ranges.version)
         if len(remembered) > REMEMBERED_MAX:
             remembered.popitem(last=False)
-
-    def _unlist(self) -> None:
-        if self._owner.running.get(self._block.block_id) is self:
-            del self._owner.running[self._block.block_id]
 
     # --- the states of the pages --------------------------------------------------------------------------------
 

@@ -1,0 +1,80 @@
+"""The table of a worker's running fetches, and what they share; `fetches.py` has the rules for joining them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from pyalluxio.ids import BlockId
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.disk.page_file import Pages
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.store import CommittedBlock, PartialBlock
+from pyalluxio.worker.ufs.budget import Budget
+from pyalluxio.worker.ufs.stored_ranges import StoredBlock, StoredRanges
+from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
+from pyalluxio.worker.ufs.whole_objects import WholeObjects
+
+LOAD_WAIT_S = 5.0
+
+Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
+
+
+class Load(asyncio.Event):
+    """A block that `CacheRequests` is writing as a whole; it is set at the end."""
+
+
+class FetchTable:
+    """At most one fetch for each block; `commit_small` may report its blocks in batches."""
+
+    def __init__(
+        self, blocks: LocalBlocks, ufs_blocks: UfsBlocks, commit: Commit, commit_small: Commit, metrics: WorkerMetrics
+    ) -> None:
+        self.blocks = blocks
+        self.ufs_blocks = ufs_blocks
+        self.commit, self.commit_small = commit, commit_small
+        self.metrics = metrics
+        self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
+        self.budget = Budget()
+        self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
+        self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
+        self.remembered: OrderedDict[BlockId, tuple[PartialBlock, Pages]] = OrderedDict()
+        self.whole_objects = WholeObjects(blocks, self.until_loaded)
+        self._look_ups_awaited: dict[BlockId, asyncio.Event] = {}
+        self._tasks: set[asyncio.Task[Any]] = set()
+
+    def unlist(self, block_id: BlockId, fetch: object) -> None:
+        if self.running.get(block_id) is fetch:
+            del self.running[block_id]
+
+    def ranges_of(self, block: StoredBlock) -> StoredRanges:
+        return StoredRanges(self.ufs_blocks, self.metrics, block)
+
+    def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
+        """Run a task that ends with the worker at the latest."""
+        task = asyncio.create_task(work, name=name)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    @contextmanager
+    def loading(self, block_id: BlockId) -> Iterator[None]:
+        """List a block while the caller writes it as a whole."""
+        self.running.setdefault(block_id, load := Load())
+        try:
+            yield
+        finally:
+            self.unlist(block_id, load)
+            load.set()
+
+    def is_loading(self, block_id: BlockId) -> bool:
+        return isinstance(self.running.get(block_id), Load)
+
+    async def until_loaded(self, block_id: BlockId) -> None:
+        """Wait a few seconds for a block that is being loaded, instead of fetching it a second time."""
+        if isinstance(load := self.running.get(block_id), Load):
+            with suppress(TimeoutError):
+                await asyncio.wait_for(load.wait(), LOAD_WAIT_S)

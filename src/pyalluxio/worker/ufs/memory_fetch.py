@@ -1,0 +1,205 @@
+"""Fetches a whole block into memory, so that its readers wait neither for the cache nor for a master.
+
+Rule 1: only a read, a hint or a load has the content cached; a master's LookUp does not.
+Rule 2: this is not a second cache. The content leaves memory when it is cached, was read as a whole, or has expired.
+Rule 3: after a hint it stays until its reader has had all of it, so a block that was not admitted is fetched once.
+Rule 4: content that only waits gives way to new fetches, unless a reader was announced that would fetch it again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Coroutine
+from typing import Any
+
+from pyalluxio.client.read.coverage import Ranges
+from pyalluxio.errors import AlluxioError, BlockAlreadyExists, Unavailable
+from pyalluxio.ufs.fingerprint import written_hash
+from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S
+from pyalluxio.worker import metrics as counters
+from pyalluxio.worker.disk.block_io import response_with
+from pyalluxio.worker.ufs.budget import Use
+from pyalluxio.worker.ufs.fetch_table import FetchTable
+from pyalluxio.worker.ufs.stored_ranges import StoredBlock
+
+log = logging.getLogger(__name__)
+
+OVERHEAD_BYTES = 4 << 10  # counted for each block, which also bounds their number
+HELD_S = 5.0
+LOOK_UP_S = 5.0  # by then the master has asked the bucket itself
+
+
+class MemoryFetch:
+    """One block, whose memory the caller has taken from the budget; `begin` it with `download` or `look_up`.
+
+    content       None until the request has ended, and if a LookUp has found none that belongs to the block
+    sent          what the reader of a hint has had; None if no such reader is expected
+    is_announced  that reader will need all of it
+    """
+
+    request: asyncio.Task[Any]
+
+    def __init__(self, table: FetchTable, block: StoredBlock, use: Use) -> None:
+        self.block = block
+        self.content: bytes | None = None
+        self.sent: Ranges | None = None
+        self.is_announced = self.is_look_up = False
+        self.keeping: asyncio.Task[None] | None = None
+        self._table = table
+        self._ranges = table.ranges_of(block)
+        self._use, self._counted_bytes = use, block.length_bytes + OVERHEAD_BYTES
+        self._user_count = 1  # its request, its readers, and the write to the cache
+        self._is_used_up = False  # rule 2
+        self._uncounted_at = ""  # the mount's URI until a LookUp is counted; only its reader names the user
+        self._expiry: asyncio.TimerHandle | None = None
+
+    def begin(self, request: Coroutine[Any, Any, Any]) -> None:
+        self._table.running[self.block.block_id] = self
+        self.request = self._table.start(request, "fetch-into-memory")
+        self.request.add_done_callback(self._on_reply)
+
+    async def download(self, content_hash: str) -> None:
+        self.content = await self._ranges.read_whole(content_hash)
+
+    async def look_up(self, content_hash: str | None, *, with_attributes: bool) -> Fetched | None:
+        block_id, mount_id, path, _, length_max = self.block
+        try:
+            async with asyncio.timeout(LOOK_UP_S):
+                fetched, uri = await self._table.ufs_blocks.fetch(
+                    mount_id, path, length_max, with_attributes=with_attributes
+                )
+        except TimeoutError:
+            raise Unavailable(f"The bucket has not returned {path} in {LOOK_UP_S:g} s.") from None
+        if fetched and fetched.content and content_hash in (None, written_hash(fetched.found.content_hash or "")):
+            self.content, self._uncounted_at = fetched.content, uri
+        elif fetched:
+            self._table.metrics.count_fetch(block_id, min(fetched.found.length_bytes, length_max), uri)
+        return fetched
+
+    def _on_reply(self, request: asyncio.Task[Any]) -> None:
+        has_failed = request.cancelled() or request.exception() is not None
+        self._shrink_to(len(self.content or b"") + OVERHEAD_BYTES)
+        if has_failed and not self.is_look_up:  # a LookUp stays listed, or a late client would wait for it
+            self.drop()
+        self.leave()
+
+    async def result(self) -> Any:
+        """Return what the request returns, or raise its error, which has had all the retries of the storage."""
+        if not self.request.done():
+            await asyncio.wait((self.request,))
+        if self.request.cancelled():
+            raise Unavailable(f"Block {self.block.block_id} was not read: the worker is stopping.")
+        return self.request.result()
+
+    async def read(self, begin: int, end: int, *, may_cache: bool) -> HeldRange | None:
+        """Wait for the content, and return a range of it, to be closed; None, and end, if a LookUp has found none."""
+        self._user_count += 1
+        try:
+            await (asyncio.wait((self.request,)) if self.is_look_up else self.result())
+            if (content := self.content) is None:
+                self.drop()
+                return None
+            self._count_look_up()
+            if may_cache and not self.keeping and self._table.blocks.store.admits(self.block.block_id, len(content)):
+                self.keep()
+            self._is_used_up |= not begin and end >= len(content)
+            self._user_count += 1
+            return HeldRange(self, content, begin, end)
+        finally:
+            self.leave()
+
+    def keep(self) -> asyncio.Task[None]:
+        """Begin to cache the content, unless that is under way."""
+        assert self.content is not None
+        if self.keeping is None or self.keeping.done():
+            self._user_count += 1
+            self.keeping = self._table.start(self._keep(self.content), "keep-fetched")
+        return self.keeping
+
+    async def _keep(self, content: bytes) -> None:
+        table = self._table
+        try:
+            try:
+                await asyncio.sleep(0)  # the reader's reply leaves first
+                committed = await table.blocks.put(self.block.block_id, content)
+            finally:
+                self._is_used_up = True
+                self.leave()
+            if self._ranges.first is not None:
+                table.whole_objects.add(self.block, self._ranges.first)
+            await table.commit_small(committed)
+        except BlockAlreadyExists:
+            return  # a writer has it
+        except AlluxioError as error:  # if only the report has failed, the next heartbeat repeats it
+            table.metrics.add(counters.CACHE_FAILED_BLOCKS)
+            log.warning("Block %d was read without caching it: %s", self.block.block_id, error)
+
+    def leave(self) -> None:
+        """End one use of the content. After the last one it is dropped, or waits for a reader."""
+        self._user_count -= 1
+        if self._user_count:
+            return
+        if self._expiry is not None:
+            self._expiry.cancel()
+        if (self._is_used_up and self.sent is None) or self._table.running.get(self.block.block_id) is not self:
+            self.drop()
+        else:
+            held_s = HELD_S if self.sent is None else AHEAD_HELD_S
+            self._expiry = asyncio.get_running_loop().call_later(held_s, self.drop)
+            self._table.budget.reclaimable[self._use][self._give_way] = None
+
+    def _give_way(self) -> None:
+        if not self._user_count and (not self.is_announced or self._table.blocks.store.committed(self.block.block_id)):
+            self.drop()
+
+    def drop(self) -> None:
+        """Hide the block from further reads; its memory is free when its last user has left."""
+        self._table.unlist(self.block.block_id, self)
+        self._table.budget.reclaimable[self._use].pop(self._give_way, None)
+        if not self._user_count:
+            self._count_look_up()
+            self._shrink_to(0)
+            if self._expiry is not None:
+                self._expiry.cancel()
+
+    def _shrink_to(self, length_bytes: int) -> None:
+        self._table.budget.give_back(self._use, self._counted_bytes - length_bytes)
+        self._counted_bytes = length_bytes
+
+    def _count_look_up(self) -> None:
+        if self._uncounted_at:
+            self._table.metrics.add(counters.BLOCKS_READ_UFS)
+            self._table.metrics.count_fetch(self.block.block_id, len(self.content or b""), self._uncounted_at)
+            self._uncounted_at = ""
+
+
+class HeldRange:
+    """A range of content in memory, as a `sending.Source`."""
+
+    hit_bytes = 0
+
+    def __init__(self, fetch: MemoryFetch, content: bytes, begin: int, end: int) -> None:
+        self.miss_bytes = 0
+        self._fetch = fetch
+        self._content = content
+        self._begin, self._end = begin, end
+
+    async def response(self, length_max: int, *, is_summed: bool) -> bytes:
+        position = self._begin + self.miss_bytes
+        data = self._content[position : min(position + length_max, self._end)]
+        self.miss_bytes += len(data)
+        return response_with(data, is_summed=is_summed) if data else b""
+
+    async def finish(self) -> None:
+        """Wait until the block is cached, if it is to be. The reader of a hint does not."""
+        if self._fetch.keeping is not None and self._fetch.sent is None:
+            await asyncio.wait((self._fetch.keeping,))
+
+    async def close(self) -> None:
+        if (sent := self._fetch.sent) is not None:
+            sent.add(self._begin, self._begin + self.miss_bytes)
+            if sent.total_bytes >= len(self._content):
+                self._fetch.sent = None
+        self._fetch.leave()
