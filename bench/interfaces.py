@@ -21,6 +21,7 @@ from tests.support.e2e.cluster import Cluster
 
 from pyalluxio import FileSystem
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
+from pyalluxio.conf import Configuration
 from pyalluxio.fsspec import AlluxioFileSystem
 
 from bench.bucket import BUCKET, KEY_ID, REGION, SECRET
@@ -94,6 +95,11 @@ INTERFACES = {
 
 def connect(site: Site, properties: Properties) -> FileSystem:
     return site.enter_context(FileSystem(properties={"alluxio.home": str(site.new_folder()), **properties}))
+
+
+def default_of(key: str) -> str:
+    """Return the default of a number on this machine, where the tests' harness would set another one."""
+    return str(Configuration().integer(key))
 
 
 def pids_of(servers: Cluster) -> Pids:

@@ -7,6 +7,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -42,6 +43,15 @@ def _cpu_s(pid: int) -> float:
 def serving_for(pid: int) -> list[int]:
     """Return the further processes of one of our servers."""
     return [each.pid for each in proc.with_variable(ready.SERVES_FOR_VARIABLE, str(pid))]
+
+
+def children_of(pid: int) -> list[int]:
+    children = []
+    for status in Path("/proc").glob("[0-9]*/status"):
+        with suppress(OSError):
+            if f"\nPPid:\t{pid}\n" in status.read_text():
+                children.append(int(status.parent.name))
+    return children
 
 
 def seconds(work: Callable[..., object], *arguments: object) -> float:

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from botocore.exceptions import BotoCoreError, ClientError
 from fsspec.implementations.cached import CachingFileSystem
 from tests.peer import official
+from tests.support.certificates import Files
 from tests.support.e2e.cluster import HOST
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
@@ -58,6 +59,20 @@ def _mounted(site: Site, words: Sequence[str]) -> Client:
     folder = host.new_folder()
     process, here = host.start(f"exec {shlex.join([*words, str(folder)])} > output 2>&1"), host.seen_here(folder)
     return by_folder(here, {"mount": [site.supervise(process, here.is_mount, host.folder / "output")]})
+
+
+def nginx(site: Site, tls: Files | None) -> tuple[int, int]:
+    """Serve the site's data as /BUCKET/NAME from one process, and return its port and its id."""
+    folder, port = site.new_folder(), free_port()
+    settings = [f"listen {HOST}:{port} {'ssl' if tls else ''}", f"root {site.data.parent}", "access_log off"]
+    settings += ["sendfile on", "tcp_nopush on", f"keepalive_requests {1 << 30}", "keepalive_timeout 1h"]
+    settings += [f"{kind}_temp_path {folder}" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")]
+    if tls:
+        settings += [f"ssl_certificate {tls.certificate}", f"ssl_certificate_key {tls.key}", "ssl_protocols TLSv1.3"]
+    main = f"daemon off; master_process off; pid {folder}/pid; events {{}}"
+    (folder / "conf").write_text(f"{main} http {{ server {{ {'; '.join(settings)}; }} }}")
+    words = [program("nginx", "apt-get install nginx-light"), "-e", "stderr", "-c", f"{folder}/conf"]
+    return port, site.server(words, (folder / "pid").exists)
 
 
 def blockcache(site: Site) -> Client:

@@ -7,12 +7,12 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import cached_property
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Self, TypeVar
 
 from tests.support.e2e import cluster, mounted
 from tests.support.waiting import wait_until
@@ -62,10 +62,12 @@ class Child(NamedTuple):
         return self.receive()
 
 
-class Site(ExitStack):
+class Site:
     """Starts each part at its first use. Until then, a load may change these attributes.
 
     workers, worker  the number of the cluster's workers, and their further properties
+    node, client     further properties of the master and the workers, and of all clients
+    source           the packages of another version, which the master and the workers run
     cache_bytes      of all workers together
     in_memory        the cluster has its journal and caches in /dev/shm
     has_bucket       the cluster's /data is the bucket; otherwise it is the local folder `data`
@@ -73,13 +75,31 @@ class Site(ExitStack):
     """
 
     def __init__(self, scale: float, results: dict[str, object]) -> None:
-        super().__init__()
+        self._stack = ExitStack()
         self.scale, self.round = scale, 1
         self.workers, self.cache_bytes, self.in_memory = 1, 4 << 30, False
         self.worker: dict[str, str] = {}
+        self.node: dict[str, str] = {}
+        self.client: dict[str, str] = {}
+        self.source: Path | None = None
         self.has_bucket = self.is_read_only = True
         self._results = results
         self._started: dict[object, Any] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *failure: Any) -> None:
+        self._stack.__exit__(*failure)
+
+    def close(self) -> None:
+        self._stack.close()
+
+    def enter_context(self, part: AbstractContextManager[T]) -> T:
+        return self._stack.enter_context(part)
+
+    def callback(self, end: Callable[..., object], *arguments: object, **options: object) -> None:
+        self._stack.callback(end, *arguments, **options)
 
     def scaled(self, amount: int, at_least: int = 1) -> int:
         return max(at_least, int(amount * self.scale))
@@ -90,6 +110,16 @@ class Site(ExitStack):
         if key not in self._started:
             self._started[key] = start(self, *arguments)
         return self._started[key]
+
+    @contextmanager
+    def for_a_while(self) -> Iterator[None]:
+        """End all that is started within a block at its end. The bucket and the cluster must be running before."""
+        earlier, started = self._stack, dict(self._started)
+        try:
+            with ExitStack() as self._stack:
+                yield
+        finally:
+            self._stack, self._started = earlier, started
 
     def require_same(self, load: str, result: object) -> None:
         """Fail unless a load has had this result through all ways and in all rounds."""
@@ -121,7 +151,10 @@ class Site(ExitStack):
         master = {} if options else {"alluxio.master.mount.table.root.ufs": str(self.data.parent)}
         worker = {QUOTA: str(self.cache_bytes // self.workers), **self.worker}
         folder = self.new_folder(in_memory=self.in_memory)
-        servers = self.enter_context(cluster.running(folder, workers=self.workers, master=master, worker=worker))
+        master, worker = self.node | master, self.node | worker
+        running = cluster.running(folder, workers=self.workers, master=master, worker=worker, source=self.source)
+        servers = self.enter_context(running)
+        servers.client |= self.client
         if options:
             with servers.file_system() as fs:
                 fs.mount(f"/{BUCKET}", f"s3://{BUCKET}/", read_only=self.is_read_only, properties=options)

@@ -245,21 +245,24 @@ def running(
     workers: int = 1,
     master: Mapping[str, str] | None = None,
     worker: Mapping[str, str] | None = None,
+    source: Path | None = None,
 ) -> Iterator[Cluster]:
     """Format and start a cluster on free ports of 127.0.0.1; stop it by process id at the end.
 
     master, worker  properties for the processes of that role, over ours
+    source          as in `ServerProcess`
     """
     (folder / "ufs").mkdir(parents=True)
     client, process = master_process(folder, master or {})
     format_journal(process.properties["alluxio.master.journal.folder"])
+    process.source = source
     cluster = Cluster(folder, client, process)
     try:
         # A new cluster has no blocks to wait for; its safe mode would only delay the first calls.
         process.spawn({"alluxio.master.worker.connect.wait.time": "1s"} if workers else None)
         process.wait_until_ready()
         for _ in range(workers):
-            cluster.add_worker(worker)
+            cluster.add_worker(worker, source)
         yield cluster
     finally:
         cluster.tell()

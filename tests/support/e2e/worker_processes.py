@@ -8,6 +8,7 @@ import re
 import socket
 import struct
 import urllib.request
+from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
@@ -62,12 +63,22 @@ def steer(worker: ServerProcess, position: int) -> None:
 
 def metric(worker: ServerProcess, name: str) -> float:
     """Return a sample by its name and labels; 0 if there is none."""
-    port = worker.properties["alluxio.worker.web.port"]
-    tls = Tls.named(worker.properties.get)
+    found = re.search(rf"^{re.escape(name)} (\S+)", _metrics(worker), re.MULTILINE)
+    return float(found[1]) if found else 0.0
+
+
+def calls(server: ServerProcess) -> Counter[str]:
+    """Return how many calls of each RPC a worker or a master has answered."""
+    samples = re.findall(r'^alluxio_rpc_seconds_count{method="([^"]+)"} (\S+)', _metrics(server), re.MULTILINE)
+    return Counter({rpc: int(float(count)) for rpc, count in samples})
+
+
+def _metrics(server: ServerProcess) -> str:
+    port = server.properties[f"alluxio.{server.role}.web.port"]
+    tls = Tls.named(server.properties.get)
     scheme, context = ("http", None) if tls is None else ("https", client_context(tls))
     with urllib.request.urlopen(f"{scheme}://{HOST}:{port}/metrics/prometheus/", timeout=30, context=context) as page:
-        found = re.search(rf"^{re.escape(name)} (\S+)", page.read().decode(), re.MULTILINE)
-    return float(found[1]) if found else 0.0
+        return str(page.read().decode())
 
 
 def io_bytes(pid: int) -> tuple[int, int]:
