@@ -63,9 +63,7 @@ class Proxy:
         self, method: str, target: str, body: bytes = b"", user: str = "root", headers: Mapping[str, str] | None = None
     ) -> dict[str, str]:
         """Return the headers of a request with its signature."""
-        request = AWSRequest(method, self.url + target, headers, data=body)
-        S3SigV4Auth(Credentials(*KEYS[user]), "s3", "us-east-1").add_auth(request)
-        return dict(request.headers.items())
+        return signed(method, self.url + target, body, user, headers)
 
     def send(
         self, method: str, target: str, body: Any = b"", headers: Mapping[str, str] | None = None, timeout_s: float = 60
@@ -88,6 +86,17 @@ class Answer:
     headers: dict[str, str]
 
 
+def signed(method: str, url: str, body: bytes, user: str, headers: Mapping[str, str] | None) -> dict[str, str]:
+    request = AWSRequest(method, url, headers, data=body)
+    S3SigV4Auth(Credentials(*KEYS[user]), "s3", "us-east-1").add_auth(request)
+    return dict(request.headers.items())
+
+
+def write_keys(home: Path) -> Path:
+    (home / "keys").write_text("".join(f"{key} {secret} {user}\n" for user, (key, secret) in KEYS.items()))
+    return home / "keys"
+
+
 @contextlib.contextmanager
 def running(
     home: Path, client: Mapping[str, str], *, with_keys: bool = True, properties: Mapping[str, str] | None = None
@@ -97,7 +106,7 @@ def running(
     port, keys_file = free_port(), home / "keys"
     own = {"alluxio.home": str(home), "alluxio.proxy.web.port": str(port), "alluxio.proxy.processes": "1"}
     if with_keys:
-        keys_file.write_text("".join(f"{key} {secret} {user}\n" for user, (key, secret) in KEYS.items()))
+        write_keys(home)
         own |= {"alluxio.proxy.s3.keys.file": str(keys_file), "alluxio.proxy.web.bind.host": HOST}
     process = ServerProcess("proxy", home, {**client, **own, **(properties or {})})
     try:

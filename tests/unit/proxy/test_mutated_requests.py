@@ -133,7 +133,8 @@ def test_a_range_stays_within_its_object() -> None:
                 conditions.verdict({name: text}, "e", 0)
             for headers in ({"range": text}, {"range": "bytes=1-2", "if-range": text}):
                 with suppress(Refusal):
-                    start, end = conditions.wanted_range(headers, 10, "e", 0) or (0, 10)
+                    asked = conditions.asked_range(headers)
+                    start, end = (asked and conditions.range_to_send(asked, headers, 10, "e", 0)) or (0, 10)
                     assert 0 <= start < end <= 10
             with suppress(Refusal):
                 start, end = conditions.copied_range(text, 10)

@@ -32,13 +32,16 @@ BEFORE, SAME = documents.http_time(MODIFIED_MS - 1000), documents.http_time(MODI
 )
 def test_ranges(headers: dict[str, str], expected: tuple[int, int] | None) -> None:
     """A download that resumes with If-Range would join two versions."""
-    assert conditions.wanted_range(headers, 10, "e", MODIFIED_MS) == expected
+    asked = conditions.asked_range(headers)
+    assert (asked and conditions.range_to_send(asked, headers, 10, "e", MODIFIED_MS)) == expected
 
 
 @pytest.mark.parametrize(("header", "length"), [("bytes=10-", 10), ("bytes=-0", 10), ("bytes=0-", 0), ("bytes=-1", 0)])
 def test_a_range_outside_is_refused(header: str, length: int) -> None:
     with pytest.raises(Refusal, match=f"has {length} bytes"):
-        conditions.wanted_range({"range": header}, length, "e", MODIFIED_MS)
+        conditions.range_to_send(
+            conditions.asked_range({"range": header}) or (0, 1), {"range": header}, length, "e", MODIFIED_MS
+        )
 
 
 @pytest.mark.parametrize(

@@ -81,7 +81,15 @@ class Place(NamedTuple):
 
 
 async def serve(plan: Plan, place: Place, on_serving: Callable[[], object]) -> None:
-    """Answer requests until SIGTERM or SIGINT; those in progress get some seconds more."""
+    """Answer requests until SIGTERM or SIGINT."""
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    await serve_until(stop, plan, place, on_serving)
+
+
+async def serve_until(stop: asyncio.Event, plan: Plan, place: Place, on_serving: Callable[[], object]) -> None:
+    """Answer requests until `stop` is set; those in progress get some seconds more."""
     conf = plan.conf
     async with AsyncExitStack() as on_exit:
         users = Users(conf)
@@ -99,9 +107,6 @@ async def serve(plan: Plan, place: Place, on_serving: Callable[[], object]) -> N
             guard = Guard(users, plan.keys, verifier, check_interval_s(conf))
         info = partial(_info, conf, place)
         application = Application(users, plan.keys, plan.settings, file_calls, info, names, guard)
-        stop = asyncio.Event()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, stop.set)
         if place.number == 0:
             on_exit.callback(asyncio.create_task(_send_heartbeats(conf, users, place), name="heartbeats").cancel)
         on_exit.push_async_callback(connections.Server(application.answer, place.listener, plan.tls).close)

@@ -11,6 +11,10 @@ from enum import Enum, auto
 from pyalluxio.proxy.refusal import Refusal
 
 _RANGE = re.compile(r"bytes=[ \t]*(\d{0,19})-(\d{0,19})", re.ASCII)
+TO_THE_END = 1 << 64
+
+# An offset, from the end if it is negative, and a length, which may reach beyond the object.
+AskedRange = tuple[int, int]
 
 
 class Verdict(Enum):
@@ -54,27 +58,36 @@ def matches(listed: str, etag: str) -> bool:
     return any(each.strip().removeprefix("W/").strip('"') in ("*", etag) for each in listed.split(","))
 
 
-def wanted_range(headers: Mapping[str, str], length: int, etag: str, modified_ms: int) -> tuple[int, int] | None:
-    """Return the start and end of the range to send; None for everything, also for several ranges or invalid ones.
+def asked_range(headers: Mapping[str, str]) -> AskedRange | None:
+    """Return the range of a request; None for everything, also for several ranges or invalid ones."""
+    if "range" not in headers or (found := _RANGE.fullmatch(headers["range"])) is None:
+        return None
+    first, last = found.groups()
+    if not first:
+        return (-int(last), int(last)) if last else None
+    offset = int(first)
+    length = int(last) + 1 - offset if last else TO_THE_END
+    return (offset, length) if length > 0 else None
+
+
+def range_to_send(
+    asked: AskedRange, headers: Mapping[str, str], length: int, etag: str, modified_ms: int
+) -> tuple[int, int] | None:
+    """Return the start and end of a range in an object; None for everything, if it was meant for another version.
 
     Raises:  Refusal: the range is outside of the object.
     """
-    found = _RANGE.fullmatch(headers.get("range", ""))
-    if found is None or not any(found.groups()):
-        return None
     only_of = headers.get("if-range")
     if only_of is not None and only_of.strip('"') != etag and _seconds(only_of) != modified_ms // 1000:
         return None
-    first, last = found.groups()
-    if first and last and int(last) < int(first):
-        return None
-    start = int(first) if first else max(0, length - int(last))
-    end = min(length, int(last) + 1) if first and last else length
+    offset, count = asked
+    start = offset if offset >= 0 else max(0, length + offset)
+    end = min(length, start + count)
     if start >= end:
-        sentence = f"The range {found[0]} is outside of the object, which has {length} bytes."
+        sentence = f"The range {headers['range']} is outside of the object, which has {length} bytes."
         # AWS's CRT client asks for a range of every object, and recognises an empty one by ActualObjectSize.
         answered = {"content-range": f"bytes */{length}"}
-        raise Refusal("InvalidRange", sentence, answered, RangeRequested=found[0], ActualObjectSize=length)
+        raise Refusal("InvalidRange", sentence, answered, RangeRequested=headers["range"], ActualObjectSize=length)
     return start, end
 
 

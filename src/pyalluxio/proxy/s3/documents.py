@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable
-from email.utils import formatdate
 from functools import lru_cache
+from wsgiref.handlers import format_date_time
 from xml.etree.ElementTree import Element, ParseError
 from xml.sax.saxutils import escape
 
@@ -94,6 +94,7 @@ def _iso_time(time_s: int) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(time_s))
 
 
+@lru_cache(maxsize=256)
 def http_time(time_ms: int) -> str:
     """Return a time for headers."""
-    return formatdate(time_ms // 1000, usegmt=True)
+    return format_date_time(time_ms // 1000)

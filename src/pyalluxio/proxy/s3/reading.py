@@ -1,65 +1,115 @@
-"""GetObject and HeadObject."""
+"""GetObject and HeadObject.
+
+A worker is asked first, and brings the status of a cached object together with up to a megabyte of it. It answers only
+if the user may read the object, which also proves that its bucket exists. The leader decides all other cases.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.file_reader import FileReplaced
 from pyalluxio.errors import FileIncomplete, IsDirectory, NotFound
 from pyalluxio.proxy import file_content
 from pyalluxio.proxy.exchange import header_lines
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents
-from pyalluxio.proxy.s3.conditions import Verdict
+from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.ufs.attributes import KEPT_HEADERS, is_header_value
+from pyalluxio.ufs.attributes import CONTENT_TYPE, HEADERS, KEPT_HEADERS, TAGS, is_header_value
+from pyalluxio.wire.blocks.read_frames import (
+    DATA_BYTES_MAX,
+    KEEPS_ACCESS_TIME,
+    ONLY_WHOLE,
+    OPENS,
+    WITH_ATTRIBUTES,
+    WITH_STATUS,
+)
 
 ATTEMPTS_MAX = 5
+# With one of these, only the status shows which bytes are needed, and often none are.
+_REVALIDATIONS = frozenset({"if-none-match", "if-modified-since", "if-range"})
+_CONDITIONS = _REVALIDATIONS | {"if-match", "if-unmodified-since"}
 
 
 async def get(request: Request) -> None:
     """Send an object or a range of it. If it is replaced before the first byte, the new one is sent."""
-    will_read = request.exchange.method == "GET" and not request.address.is_folder
-    for attempts_left in reversed(range(ATTEMPTS_MAX)):
+    exchange, path, hit = request.exchange, request.address.path, None
+    will_read, asked = False, conditions.asked_range(exchange.headers)
+    if path is not None and not request.address.is_folder:
+        will_read = exchange.method == "GET"
+        flags, offset, length = _question(exchange.headers, asked) if will_read else (0, 0, 0)
+        flags |= WITH_STATUS | WITH_ATTRIBUTES if request.settings.reads_attributes else WITH_STATUS
+        hit = await request.fs.context.hits.look_up(path, flags, offset, length)
+        if hit is not None and hit.data is not None:
+            request.fs.prefetcher.order.add_open(path)  # the next objects may not be cached
+    attempts_left = ATTEMPTS_MAX
+    while True:
         try:
-            await _send(request, await request.object(described=True, will_read=will_read))
+            await _send(request, hit or await request.object(described=True, will_read=will_read), asked)
             return
         except (FileReplaced, FileIncomplete, IsDirectory, NotFound):
-            if request.exchange.has_answered or not attempts_left:
+            hit, attempts_left = None, attempts_left - 1
+            if exchange.has_answered or not attempts_left:
                 raise
 
 
-async def _send(request: Request, status: FileInfo) -> None:
+def _question(headers: Mapping[str, str], asked: AskedRange | None) -> tuple[int, int, int]:
+    """Return the flags, offset and length that bring either all bytes of a GET's response or none."""
+    flags, (offset, length) = OPENS | KEEPS_ACCESS_TIME, asked or (0, conditions.TO_THE_END)
+    if not _REVALIDATIONS.isdisjoint(headers):
+        return flags, 0, 0
+    if length <= DATA_BYTES_MAX:
+        return flags, offset, length
+    return flags | ONLY_WHOLE, 0, 0 if offset else DATA_BYTES_MAX
+
+
+async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | None) -> None:
     exchange = request.exchange
-    etag, modified_ms = attributes.etag_of(status), status.last_modification_time_ms
-    headers = {"etag": f'"{etag}"', "last-modified": documents.http_time(modified_ms)}
-    verdict = conditions.verdict(exchange.headers, etag, modified_ms)
-    if verdict is Verdict.FAILED:
-        raise conditions.failure(etag)
-    if verdict is Verdict.NOT_MODIFIED:
-        await exchange.answer(304, headers=headers)
-        return
-    length = 0 if status.is_directory else status.length
-    headers |= attributes.headers_of(status.xattr) | _overrides(exchange.query)
-    headers["accept-ranges"] = "bytes"
-    # An object is a user's text: a browser must not run it as a page of this address, which also has other calls.
-    headers["content-security-policy"] = "sandbox"
+    if isinstance(version, Hit):  # converting its whole status would take longer than the rest of this function
+        message, length, data = version.message, version.length, version.data
+        xattr, modified_ms = message.xattr, message.lastModificationTimeMs
+        etag = attributes.etag(xattr.get(attributes.ETAG) or b"", message.fileId, length)
+    else:
+        length, data = 0 if version.is_directory else version.length, None
+        xattr, modified_ms, etag = version.xattr, version.last_modification_time_ms, attributes.etag_of(version)
+    lines = f'etag: "{etag}"\r\nlast-modified: {documents.http_time(modified_ms)}\r\n'
+    if not _CONDITIONS.isdisjoint(exchange.headers):
+        verdict = conditions.verdict(exchange.headers, etag, modified_ms)
+        if verdict is Verdict.FAILED:
+            raise conditions.failure(etag)
+        if verdict is Verdict.NOT_MODIFIED:
+            exchange.begin(304, lines, 0)
+            await exchange.send(b"", is_last=True)
+            return
+    overrides = _overrides(exchange.query) if exchange.query else ()
+    lines += _attribute_lines(xattr.get(CONTENT_TYPE), xattr.get(HEADERS), xattr.get(TAGS), overrides)
     if "partNumber" in exchange.query:
         part = _only_part(request, length)
     else:
-        part = conditions.wanted_range(exchange.headers, length, etag, modified_ms)
-    start, end = part or (0, length)
-    if part is not None:
-        headers["content-range"] = f"bytes {start}-{end - 1}/{length}"
-    code = 200 if part is None else 206
-    if exchange.method == "HEAD":
-        exchange.begin(code, header_lines(headers), end - start)
-        await exchange.send(b"", is_last=True)
+        part = asked and conditions.range_to_send(asked, exchange.headers, length, etag, modified_ms)
+    code, (start, end) = (206, part) if part else (200, (0, length))
+    if part:
+        lines += f"content-range: bytes {start}-{end - 1}/{length}\r\n"
+    if data is not None or exchange.method == "HEAD":
+        exchange.begin(code, lines, end - start)
+        await exchange.send(data or b"", is_last=True)
     else:
-        await exchange.send_all(
-            code, header_lines(headers), file_content.views(request.fs, status, start, end), end - start
-        )
+        status = version.status if isinstance(version, Hit) else version
+        await exchange.send_all(code, lines, file_content.views(request.fs, status, start, end), end - start)
+
+
+@lru_cache(maxsize=64)
+def _attribute_lines(
+    content_type: bytes | None, kept: bytes | None, tags: bytes | None, overrides: tuple[tuple[str, str], ...]
+) -> str:
+    """Return the headers that do not depend on an object's content. Most objects of a data set have the same."""
+    headers = attributes.headers_of({CONTENT_TYPE: content_type or b"", HEADERS: kept or b"", TAGS: tags or b""})
+    # An object is a user's text: a browser must not run it as a page of this address, which also has other calls.
+    return header_lines(headers | dict(overrides) | {"accept-ranges": "bytes", "content-security-policy": "sandbox"})
 
 
 def _only_part(request: Request, length: int) -> tuple[int, int] | None:
@@ -71,12 +121,12 @@ def _only_part(request: Request, length: int) -> tuple[int, int] | None:
     return (0, length) if length else None
 
 
-def _overrides(query: Mapping[str, str]) -> dict[str, str]:
+def _overrides(query: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
     """Return the headers that the parameters `response-…` ask for. Raises Refusal."""
     found = {}
-    for name in ("content-type", *KEPT_HEADERS) if query else ():
+    for name in ("content-type", *KEPT_HEADERS):
         if (text := query.get(f"response-{name}")) is not None:
             found[name] = text.encode("utf-8", "surrogateescape").decode("latin-1").strip(" \t")
             if not is_header_value(found[name]):
                 raise Refusal("InvalidArgument", f"response-{name} has a control character: remove it.")
-    return found
+    return tuple(found.items())
