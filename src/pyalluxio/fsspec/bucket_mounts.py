@@ -68,14 +68,14 @@ class BucketMounts:
     def find(self, key: str) -> Mounted | None:
         """Return the place of a key; None if it is not mounted, or cannot be a path."""
         names = key.split("/")
-        if any(name in ("", ".", "..") or paths.problem_of_name(name) for name in names):
+        if not {"", ".", ".."}.isdisjoint(names) or paths.problem_of_name(key):
             return None
         for mount in self._by_bucket.get(names[0], ()):
             if paths.has_prefix(f"/{key}", f"/{mount.prefix}"):
                 below = key[len(mount.prefix) + 1 :]
                 path = paths.join(mount.point, below) if below else mount.point
-                if mount.owns(path):
-                    return mount._replace(path=path)
+                if not mount.others or mount.owns(path):
+                    return Mounted(path, *mount[1:])
         return None
 
 

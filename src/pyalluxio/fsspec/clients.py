@@ -106,7 +106,7 @@ class Clients:
             for ended in [one for one in list(self._by_loop) if one.is_closed()]:
                 self._by_loop.pop(ended, None)
             connection = self._by_loop[loop] = _Connection(self._target, self._properties, self._parent)
-        return await asyncio.shield(connection.attempt)
+        return connection.client or await asyncio.shield(connection.attempt)
 
     def connected(self, loop: asyncio.AbstractEventLoop | None) -> AsyncFileSystem | None:
         """Return the client of a loop if there is one already; any thread may ask."""

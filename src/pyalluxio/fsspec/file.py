@@ -5,7 +5,8 @@ from __future__ import annotations
 import io
 import os
 import sys
-from typing import Any, Self
+from collections.abc import Coroutine
+from typing import Any, Self, TypeVar
 
 from fsspec.asyn import AsyncFileSystem
 from fsspec.spec import AbstractBufferedFile
@@ -15,21 +16,29 @@ from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import OutOfRange
-from pyalluxio.fsspec.details import details_of
-from pyalluxio.fsspec.following_cache import BUFFERED_BYTES_MIN, FollowingCache
+from pyalluxio.fsspec import reads
+from pyalluxio.fsspec.details import Details, details_of
+from pyalluxio.wire.blocks.buffers import writable_view
+
+R = TypeVar("R")
 
 DEFAULT_CACHE = "default"
+# A smaller read goes through a buffer of this size, which takes more only of what is cached, or requested anyway.
+BUFFER_BYTES = 128 << 10
+BUFFERED_BYTES_MIN = 8 << 10
 
 
 class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     """What `AlluxioFileSystem.open` returns.
 
     block_size  bytes that are read ahead, or collected before they are written
-    cache_type  one of fsspec's; without it and without `block_size`, the file has a `FollowingCache`
+    cache_type  one of fsspec's; without it and without `block_size`, the client's own read-ahead is used
     options     those of the client's `open_file` or `create_file`, such as `write_type`
     """
 
     loc: int
+    _details: Details | None
+    _buffered, _buffered_at = b"", 0
 
     def __init__(
         self,
@@ -50,8 +59,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
         self._on_error = DiscardOnError(path)
         self._options = options
         if mode == "rb":
-            self._reader = fs.run(fs.open_ahead, path, **options)
-            self._details = details_of(self._reader.status)
+            self._reader = fs.with_client(reads.open_with_first_block, path, **options)
             size = self._reader.length
         else:
             options["overwrite"] = mode == "wb"
@@ -59,61 +67,109 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
             self._writer = fs.run(fs.open_writer, path, **options)
         kind = "readahead" if cache_type == DEFAULT_CACHE else cache_type
         super().__init__(fs, path, mode, block_size, autocommit, kind, cache_options, size, **options)
-        if mode == "rb" and cache_type == DEFAULT_CACHE and block_size in (None, "default") and not cache_options:
-            self.cache = FollowingCache(self.blocksize, self._fetch_range, self.size, self._cached_bytes_at)
+        self._reads_in_order = cache_type == DEFAULT_CACHE and block_size in (None, "default") and not cache_options
         self.offset = 0  # the upload has begun
         self._own_cache = self.cache if mode == "rb" else None
+
+    @property
+    def details(self) -> Details:
+        """What `info` says about the file; if it is read, about the version that was opened."""
+        if self._details is None:
+            self._details = self.fs.info(self.path) if self._reader is None else details_of(self._reader.status)
+        return self._details
+
+    @details.setter
+    def details(self, details: Details) -> None:
+        self._details, self.size = details, details["size"]
 
     # --- reading ----------------------------------------------------------------------------------------------------
 
     def read(self, length: int | None = -1) -> bytes:
         """Return up to `length` bytes, all that is left without it; fewer only at the end of the file."""
-        count = self.size - self.loc if length is None or length < 0 else min(length, self.size - self.loc)
-        if count > 0 and self._may_read_now():
-            found = self._reader_here_at(self.loc).bytes_now(self.loc, count)
-            if found is not None:
-                self.loc += count
-                return found
-        data: bytes = super().read(length)
+        if not self._may_pass_cache():
+            return bytes(super().read(length))
+        start, length = self.loc, sys.maxsize if length is None or length < 0 else int(length)
+        count = min(length, self.size - start)
+        if count <= 0:
+            return b""
+        data = self._buffered_part(count)
+        if len(data) < count:
+            reader = self._reader_here()
+            if not self._reads_in_order and reader.can_open_at(start):
+                self.fs.begin_here(reader.open_at(start))
+            if (on_this_host := reader.bytes_now(start, count)) is not None:
+                data = on_this_host
+            elif not self._reads_in_order:
+                return bytes(super().read(count))
+            elif length < BUFFER_BYTES:
+                data = self._fill_buffer(reader, data, count)
+            else:
+                reader.seek(start + len(data))
+                data += self._receive(reader, reader.read(count - len(data)))
+        self.loc = start + count
         return data
 
     def readinto(self, buffer: Any) -> int:
         """Fill `buffer`, less of it only at the end of the file; return the number of bytes."""
-        view = memoryview(buffer).cast("B")
-        may_read_now = 0 < len(view) <= self.size - self.loc and self._may_read_now()
-        if may_read_now and self._reader_here_at(self.loc).pread_now(self.loc, view) is not None:
-            self.loc += len(view)
-            return len(view)
-        return int(super().readinto(buffer))
+        view = writable_view(buffer)
+        if len(view) < BUFFER_BYTES or not self._may_pass_cache() or self.loc >= self.size:
+            return int(super().readinto(view))
+        reader = self._reader_here()
+        if not self._reads_in_order and reader.pread_now(self.loc, view) is None:
+            return int(super().readinto(view))
+        view = view[: self.size - self.loc]
+        if self._reads_in_order:
+            part = self._buffered_part(len(view))
+            view[: len(part)] = part
+            reader.seek(self.loc + len(part))
+            self._receive(reader, reader.readinto(view[len(part) :]))
+        self.loc += len(view)
+        return len(view)
+
+    def _buffered_part(self, count: int) -> bytes:
+        skipped = self.loc - self._buffered_at
+        return self._buffered[skipped : skipped + count] if skipped >= 0 else b""
+
+    def _fill_buffer(self, reader: AsyncFileReader, data: bytes, count: int) -> bytes:
+        """Return `count` bytes that begin with `data`. All stay in the buffer, since `readline` seeks back."""
+        view = memoryview(bytearray(min(BUFFER_BYTES, self.size - self.loc)))
+        reader.seek(self.loc + len(data))
+        while len(data) < count:
+            data += view[: self._receive(reader, reader.read_some(view, max(count - len(data), BUFFERED_BYTES_MIN)))]
+        self._buffered, self._buffered_at = data, self.loc
+        return data[:count]
+
+    def readuntil(self, char: bytes = b"\n", blocks: int | None = None) -> bytes:
+        """Return the bytes up to and including the next `char`, looking at `blocks` bytes at a time."""
+        return bytes(super().readuntil(char, blocks or (BUFFERED_BYTES_MIN if len(char) == 1 else None)))
 
     def readline(self, size: int | None = -1) -> bytes:
         """Return the next line, or its first `size` bytes."""
-        if size is None or size < 0:
-            return bytes(self.readuntil(b"\n", BUFFERED_BYTES_MIN))
-        start, data = self.loc, self.read(size)
-        line = data[: data.find(b"\n") + 1] or data
-        self.loc = start + len(line)
-        return line
+        pieces, end = [], sys.maxsize if size is None or size < 0 else self.loc + size
+        while data := self.read(min(end - self.loc, BUFFERED_BYTES_MIN)):
+            count = data.find(b"\n") + 1
+            pieces.append(data[:count] or data)
+            if count:
+                self.loc -= len(data) - count
+                break
+        return b"".join(pieces)
 
     def readlines(self, hint: int | None = -1) -> list[bytes]:
         """Return the remaining lines, or those that make up `hint` bytes."""
         return io.BytesIO(self.read()).readlines() if hint is None or hint <= 0 else io.IOBase.readlines(self, hint)
 
-    def _may_read_now(self) -> bool:
-        """Return whether a block file on this host may be read directly: nothing is faster, so nothing is read ahead.
-
-        fsspec's `blockcache` puts a cache of its own here, which must see every read.
-        """
-        return self._own_cache is not None and self.cache is self._own_cache and not self.closed
-
-    def _cached_bytes_at(self, offset: int) -> int:
-        return self._reader_here().cached_bytes_at(offset)
+    def _may_pass_cache(self) -> bool:
+        """Return whether reads may go past `cache`. fsspec's `blockcache` puts its own there, which must see all."""
+        return self._own_cache is not None and self.cache is self._own_cache and not self._closed
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         if end <= start:
             return b""
         reader = self._reader_here()
-        data: bytes = self.fs.run(reader.pread, start, end - start)
+        return self._receive(reader, reader.pread(start, end - start))
+
+    def _receive(self, reader: AsyncFileReader, read: Coroutine[Any, Any, R]) -> R:
+        data: R = self.fs.begin_here(read)
         if reader.length != self.size:  # nothing was read before, so the reader has changed to the new version
             raise OutOfRange(
                 f"{self.path} had {self.size} bytes when it was opened, and was replaced by a file of {reader.length}. "
@@ -134,13 +190,6 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
                 raise FileReplaced(self._reader.status, reader.status)
             self._reader, self._process_id = reader, os.getpid()
         return self._reader
-
-    def _reader_here_at(self, offset: int) -> AsyncFileReader:
-        """Return the open file, with the block at `offset` if that has a file on this host."""
-        reader = self._reader_here()
-        if reader.can_open_at(offset):
-            self.fs.run(reader.open_at, offset)
-        return reader
 
     # --- writing ----------------------------------------------------------------------------------------------------
 
@@ -232,7 +281,8 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
         if self._process_id != os.getpid() or sys.is_finalizing():
             return
         if self._reader is not None:
-            self.fs.post(self._reader.close())
+            self._buffered = b""
+            self.fs.close_reader(self._reader)
         elif self._writer is not None and self.autocommit:
             self.fs.post(self._writer.abandon())
 

@@ -25,10 +25,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar
 
 from fsspec.asyn import AsyncFileSystem, _run_coros_in_chunks, get_loop, sync, sync_wrapper
 from fsspec.callbacks import DEFAULT_CALLBACK, Callback
+from fsspec.exceptions import FSTimeoutError
 from fsspec.utils import isfilelike, stringify_path
 
 from pyalluxio import path as paths
 from pyalluxio.client.blocking.blocking_files import NewText
+from pyalluxio.client.blocking.session import Session
+from pyalluxio.client.callers_thread import continued
 from pyalluxio.client.copy.file_copy import ClusterFile, copy_to_cluster, copy_to_local, open_local
 from pyalluxio.client.copy.moving import Mover, is_other_mount
 from pyalluxio.client.file_system import authority_of
@@ -51,11 +54,13 @@ from pyalluxio.errors import (
     NotFound,
     PermissionDenied,
 )
+from pyalluxio.fsspec import reads
 from pyalluxio.fsspec.async_file import AsyncAlluxioFile
 from pyalluxio.fsspec.clients import Clients
 from pyalluxio.fsspec.compressed_writer import compressed
 from pyalluxio.fsspec.details import Details, details_of, version_of
 from pyalluxio.fsspec.file import AlluxioFile, PendingFile
+from pyalluxio.fsspec.s3_options import picked
 from pyalluxio.fsspec.urls import locate
 
 if TYPE_CHECKING:
@@ -113,6 +118,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             asynchronous=asynchronous, loop=loop, batch_size=batch_size or BATCH_SIZE, use_listings_cache=False
         )
         self._process_id = os.getpid()
+        self._client_here: client.AsyncFileSystem | None = None  # that of `loop`
         self._authority = authority_of(target)
         self._clients = Clients(self._authority, {**(properties or {}), **named})
         # What is called with a URL on this object must be meant for this cluster.
@@ -125,8 +131,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def loop(self) -> asyncio.AbstractEventLoop | None:
         """The loop that synchronous calls use; a forked child gets one of its own."""
         if self._process_id != os.getpid():
+            self._loop, self._client_here = None if self.asynchronous else get_loop(), None
             self._process_id = self._pid = os.getpid()
-            self._loop = None if self.asynchronous else get_loop()
         return self._loop
 
     async def client(self) -> client.AsyncFileSystem:
@@ -137,6 +143,49 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         """Call a coroutine function from a synchronous program."""
         result: R = sync(self.loop, function, *args, **kwargs)
         return result
+
+    def with_client(self, read: Callable[..., Coroutine[Any, Any, R]], *args: Any, **options: Any) -> R:
+        """Call a function of `reads.py` from a synchronous program. Only the loop can keep fsspec's `timeout`."""
+        connected = self._client_here
+        if connected is None or self._process_id != os.getpid() or "timeout" in options:
+
+            async def connect_and_read(**rest: Any) -> R:
+                self._client_here = await self.client()
+                return await read(self._client_here, *args, **rest)
+
+            return self.run(connect_and_read, **options)
+        return self.begin_here(read(connected, *args, **options))
+
+    def begin_here(self, work: Coroutine[Any, Any, R]) -> R:
+        """Return the result of a coroutine that works from any thread, with the errors of fsspec's `sync`."""
+        loop = self._loop
+        if loop is None or asyncio._get_running_loop() is loop or loop.is_closed():
+            work.close()
+            return self.run(lambda: work)  # which refuses it
+        try:
+            work.send(None)
+        except StopIteration as end:
+            result: R = end.value
+            return result
+        try:
+            # After Ctrl-C, `sync` would leave the read running, and writing into its caller's buffer.
+            return Session(loop).run(continued(work))
+        except TimeoutError as error:
+            if isinstance(error, AlluxioError):
+                raise FSTimeoutError from error
+            raise
+
+    def close_reader(self, reader: AsyncFileReader) -> None:
+        """Close a file without waiting for the loop; finalizers call this in any thread."""
+        work = reader.close()
+        if asyncio._get_running_loop() is self._loop:
+            self.post(work)
+            return
+        try:
+            work.send(None)
+        except StopIteration:
+            return
+        self.post(continued(work))
 
     def post(self, work: Coroutine[Any, Any, Any]) -> None:
         """Start a coroutine without waiting for it."""
@@ -159,6 +208,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def _own_path(self, path: Any) -> Any:
         """Return paths without their address, which must be that of this file system."""
+        if type(path) is str and path[:1] == "/":
+            return "/" + path.strip("/")
         for one in path if isinstance(path, list) else [path]:
             authority = locate(stringify_path(one)).authority
             if authority and not self._clients.are_for(authority):
@@ -184,19 +235,33 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     # --- looking ----------------------------------------------------------------------------------------------------
 
+    def info(self, path: str, **options: Any) -> Details:
+        """Return the details of a path."""
+        return self._details_of(self._look(reads.status_of, path, options))
+
+    def size(self, path: str, **options: Any) -> int:
+        """Return the length of a file."""
+        return int(self.info(path, **options)["size"])
+
+    def exists(self, path: str, **options: Any) -> bool:
+        """Return whether a path exists."""
+        return self._look(reads.type_of, path, options) is not None
+
+    def isfile(self, path: str, **options: Any) -> bool:
+        """Return whether a path is a file; PyArrow asks for each one before it opens it."""
+        return self._look(reads.type_of, path, options) == "file"
+
+    def _look(self, read: Callable[..., Coroutine[Any, Any, R]], path: str, options: dict[str, Any]) -> R:
+        known = options and picked(options, "timeout", "confirm_absence")
+        return self.with_client(read, self._strip_protocol(path), **known)
+
     async def _info(self, path: str, *, confirm_absence: bool = True, **_: Any) -> Details:
         path = self._strip_protocol(path)
-        status = await (await self.client()).get_status(path, confirm_absence=confirm_absence)
-        if not status.is_completed:
-            raise FileDoesNotExist.at(path)  # a file appears when it is complete
-        return self._details_of(status)
+        return self._details_of(await reads.status_of(await self.client(), path, confirm_absence=confirm_absence))
 
     async def _type(self, path: str, *, confirm_absence: bool = False) -> str | None:
-        """Return the type of a path, None if it is missing. An error such as a timeout does not mean that it is."""
-        try:
-            return str((await self._info(path, confirm_absence=confirm_absence))["type"])
-        except _MISSING:
-            return None
+        path = self._strip_protocol(path)
+        return await reads.type_of(await self.client(), path, confirm_absence=confirm_absence)
 
     async def _exists(self, path: str, **_: Any) -> bool:
         return await self._type(path, confirm_absence=True) is not None
@@ -439,13 +504,6 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         """Open a file with the client's own options."""
         return await (await self.client()).open_file(path, **options)
 
-    async def open_ahead(self, path: str, **options: Any) -> AsyncFileReader:
-        """Open a file, and its first block if that is on this host: then all of a small file is of one version."""
-        file = await self.open_reader(path, **options)
-        if file.can_open_at(0):
-            await file.open_at(0)
-        return file
-
     async def open_writer(self, path: str, **options: Any) -> AsyncFileWriter:
         """Create a file with the client's own options."""
         return await (await self.client()).create_file(path, **options)
@@ -491,14 +549,19 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         with batched(path, recursive):
             return await super()._cat(path, recursive, *args, **options)
 
-    async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
-        async def read() -> bytes:
-            if not start and end is None and options.keys() <= {"read_type"}:
-                return await (await self.client()).read_bytes(self._strip_protocol(path), **options)
-            async with await self.open_reader(self._strip_protocol(path), **options) as file:
-                return await _range(file, start, end, is_alone=True)
+    def cat(self, path: Any, *args: Any, **options: Any) -> Any:
+        """Return the content of a file, or a dictionary of several."""
+        if isinstance(path, str) and not (args or options or has_magic(path)):
+            return self.cat_file(path)
+        return self.run(self._cat, path, *args, **options)
 
-        return await read()
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+        """Return the content of a file, or a slice of it."""
+        return self.with_client(reads.content_of, self._strip_protocol(path), start, end, **options)
+
+    async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> bytes:
+        path = self._strip_protocol(path)
+        return await reads.content_of(await self.client(), path, start, end, **options)
 
     async def _prefetch(self, paths: Any, *, ahead: int = 64, read_type: str | None = None) -> Announcement:
         """Announce the files that will be read, in that order; see `pyalluxio.AsyncFileSystem.prefetch`."""
@@ -519,7 +582,10 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
             with contextlib.suppress(AlluxioError):  # the reads will report it
                 move_window((await self.client()).prefetcher, self._plain_path, entered, left)
 
-        self.post(move())
+        if (connected := self._clients.connected(self.loop)) is None:
+            self.post(move())
+        else:
+            move_window(connected.prefetcher, self._plain_path, entered, left)
 
     def _plain_path(self, path: Any) -> str:
         """Return a path as the client's `open_file` will spell it."""
@@ -549,7 +615,9 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
         async def read(path: str, numbers: list[int]) -> None:
             async with await self.open_reader(path, **options) as file:
-                works = [_range(file, starts[number], ends[number], is_alone=len(numbers) == 1) for number in numbers]
+                works = [
+                    reads.slice_of(file, starts[number], ends[number], is_alone=len(numbers) == 1) for number in numbers
+                ]
                 for number, data in zip(numbers, await asyncio.gather(*works, return_exceptions=True), strict=True):
                     out[number] = data
 
@@ -703,22 +771,6 @@ def batched(path: Any, is_recursive: bool) -> contextlib.AbstractContextManager[
     """Return the context for a `cat`, which leads to no guesses if it may name several files."""
     is_many = len(path) > 1 if isinstance(path, list) else has_magic(stringify_path(path))
     return reading_many() if is_many or is_recursive else contextlib.nullcontext()
-
-
-async def _range(file: AsyncFileReader, start: int | None, end: int | None, *, is_alone: bool) -> bytes:
-    """Return the bytes of a slice, whose ends may be counted from the end of the file.
-
-    is_alone  no other slice is read from this open file, so its position may be used
-    """
-    length = file.length
-    first, behind, _ = slice(start, end).indices(length)
-    if is_alone and first == 0 and behind == length:
-        return (await file.read())[start:end]  # it may be a new version by now
-    data = await (file.pread(first, max(0, behind - first)) if first else file.read_start(behind))
-    if file.length == length:
-        return data
-    first, behind, _ = slice(start, end).indices(file.length)  # of the new version, which the file now stays with
-    return await file.pread(first, max(0, behind - first))
 
 
 def _require_mode(path: str, mode: str) -> None:

@@ -38,6 +38,7 @@ log = logging.getLogger(__name__)
 
 PROTOCOLS = ("s3", "s3a")
 MOUNTS_VALID_S = 5.0
+_NOT_OBJECTS = (NotDirectory, IsDirectory)
 # `fsspec.registry` is a view of this dictionary; fsspec has no call that removes an entry.
 _REGISTRY: dict[str, Any] = importlib.import_module("fsspec.registry")._registry
 _BEFORE: dict[str, Any] = {}  # the classes that were registered; None for one that was not imported yet
@@ -191,7 +192,34 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
         with _only_objects(path):
             return await getattr(self._cluster, name)(at.path, *arguments)
 
+    def _call_here(self, name: str, path: str, *arguments: Any, **options: Any) -> Any:
+        """Make a synchronous call. Without options it stays in this thread if the object is cached."""
+        at = None if options else self._mounted_now(path)
+        if at is None:
+            return sync(self.loop, getattr(self, f"_{name}"), path, *arguments, **options)
+        try:
+            result = getattr(self._cluster, name)(at.path, *arguments)
+        except _NOT_OBJECTS:
+            raise FileDoesNotExist.at(path) from None
+        return at.named(result) if name == "info" else result
+
     # --- looking ----------------------------------------------------------------------------------------------------
+
+    def info(self, path: str, **options: Any) -> Any:
+        """Return the details of a key."""
+        return self._call_here("info", path, **options)
+
+    def size(self, path: str, **options: Any) -> Any:
+        """Return the length of an object."""
+        return self._call_here("size", path, **options)
+
+    def exists(self, path: str, **options: Any) -> Any:
+        """Return whether a key is an object or a folder."""
+        return self._call_here("exists", path, **options)
+
+    def isfile(self, path: str, **options: Any) -> Any:
+        """Return whether a key is an object."""
+        return self._call_here("isfile", path, **options)
 
     async def _info(self, path: str, **options: Any) -> Any:
         at = None if options.get("version_id") else await self._mounted(path)
@@ -268,6 +296,16 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _cat(self, path: Any, recursive: bool = False, *arguments: Any, **options: Any) -> Any:
         with batched(path, recursive):
             return await super()._cat(path, recursive, *arguments, **options)
+
+    def cat(self, path: Any, *arguments: Any, **options: Any) -> Any:
+        """Return the content of an object, or a dictionary of several."""
+        if isinstance(path, str) and not (arguments or options or has_magic(path)):
+            return self.cat_file(path)
+        return sync(self.loop, self._cat, path, *arguments, **options)
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
+        """Return the content of an object, or a slice of it."""
+        return self._call_here("cat_file", path, start, end, **options)
 
     async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
         at = None if options.get("version_id") else await self._mounted(path)
@@ -401,5 +439,5 @@ def _only_objects(path: str) -> Iterator[None]:
     """A bucket has no other reason than absence why a key cannot be read."""
     try:
         yield
-    except (NotDirectory, IsDirectory):
+    except _NOT_OBJECTS:
         raise FileDoesNotExist.at(path) from None

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -81,7 +82,7 @@ async def test_a_slice_of_a_successor_is_counted_by_its_own_length(
         await cluster.fs.write_bytes("/f", new, write_type="THROUGH", overwrite=True)
         cluster.workers[0].read_errors.append(OutOfRange("Replaced."))
         client = await asyncio.to_thread(fs.run, fs.client)
-        monkeypatch.setattr(fs, "open_reader", lambda path: client.open_file(path, status=outdated))
+        monkeypatch.setattr(client, "open_file", partial(client.open_file, status=outdated))
         assert await asyncio.to_thread(fs.cat_file, "/f", start, end) == new[start:end]
 
 

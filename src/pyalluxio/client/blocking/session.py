@@ -110,8 +110,9 @@ at_fork(after_in_child=SharedLoop._after_fork)
 class Session:
     """Runs the coroutines of one file system on the shared loop, until the file system is closed."""
 
-    def __init__(self) -> None:
-        self._loop = SharedLoop.shared().loop
+    def __init__(self, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        """loop  of another thread, in place of the shared one"""
+        self._loop = loop or SharedLoop.shared().loop
         self._process_id = os.getpid()
         self._is_ended = False
 

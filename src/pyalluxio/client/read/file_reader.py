@@ -328,8 +328,9 @@ class AsyncFileReader:
 
     async def open_at(self, offset: int) -> None:
         """Try to open the file of the block that holds a byte, for `pread_now` and `bytes_now`."""
-        await self._to_loop()
-        await self._sources.open_at(offset)
+        if not (self.can_open_at(offset) and self._sources.files.open_now(self._sources.block_at(offset))):
+            await self._to_loop()
+            await self._sources.open_at(offset)
 
     # --- one version ------------------------------------------------------------------------------------------------
 

@@ -23,12 +23,13 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client import options
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
 from pyalluxio.client.read.whole_reads import WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.wire.blocks.read_frames import WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import (
     AHEAD_BLOCK_BYTES_MAX,
     AHEAD_HELD_S,
@@ -40,7 +41,6 @@ from pyalluxio.wire.blocks.small_blocks import (
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
-    from pyalluxio.client.read.announcements import Announcement
     from pyalluxio.client.read.block_reader import ReadRange
     from pyalluxio.client.read.file_reader import AsyncFileReader
     from pyalluxio.conf import Configuration
@@ -60,6 +60,14 @@ HANDED_OUT_MAX = 4096
 HINT_TIMEOUT_S = 10.0
 _IS_ONE_OF_MANY = ContextVar("is_one_of_many", default=False)
 EVENTS_MAX = 256
+
+
+class Follower(Protocol):
+    """An announcement that advances as files are opened."""
+
+    def is_due_at(self, path: str, open_count: int) -> bool: ...
+    def opened(self, path: str) -> None: ...
+    def end(self) -> None: ...
 
 
 class WantedFile:
@@ -89,7 +97,7 @@ class Prefetcher:
         self._is_waking = False
         self.order = ReadOrder()
         self._whole_reads = WholeReads()
-        self.followers: list[Announcement] = []
+        self.followers: list[Follower] = []
         # The S3 endpoint needs the attributes of each object, which cost the master a request of their own.
         self.wants_object_attributes = False
         self._files: dict[str, WantedFile] = {}
@@ -320,6 +328,9 @@ class Prefetcher:
         from pyalluxio.client.read.file_sources import FileSources
 
         context = self._context
+        hit = await context.hits.look_up(file.path, WITH_STATUS)
+        if hit is not None and all(block.blockInfo.locations for block in hit.message.fileBlockInfos):
+            return []
         # As an open, so that the master checks the permission; but the file has not been accessed yet.
         wanted = options.get_status(context.defaults_at(file.path), for_reading=True, update_timestamps=False)
         # The lookup of a new file may bring its content, which waits only seconds for a share of the budget.
