@@ -62,7 +62,8 @@ class Settings:
     def of(cls, configuration: Configuration) -> Settings:
         """Read the settings from properties."""
         conf = configuration
-        chance = random.Random()
+        chance, defaults = random.Random(), Defaults.of(conf)
+        sync_interval_ms = conf.duration_ms("alluxio.user.file.metadata.sync.interval")
 
         block_read_ms = conf.duration_ms(BLOCK_READ_DURATION)
 
@@ -70,7 +71,7 @@ class Settings:
             return conf.duration_ms(key) / 1000
 
         return cls(
-            defaults=Defaults.of(conf),
+            defaults=defaults,
             locality=locality(conf),
             # Workers run on Linux. On other systems, a worker at localhost has its files in a virtual machine.
             short_circuit=IS_LINUX and conf.boolean("alluxio.user.short.circuit.enabled"),
@@ -99,8 +100,8 @@ class Settings:
             ),
             update_access_time=not conf.boolean("alluxio.user.update.file.accesstime.disabled"),
             access_precision_ms=conf.duration_ms("alluxio.master.file.access.time.update.precision"),
-            sync_interval_ms=conf.duration_ms("alluxio.user.file.metadata.sync.interval"),
-            uses_leases=conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0,
+            sync_interval_ms=sync_interval_ms,
+            uses_leases=sync_interval_ms < 0 and defaults.load_metadata_type != "ALWAYS",
             target_media=conf.text_or_none("alluxio.user.file.target.media") or "",
         )
 
