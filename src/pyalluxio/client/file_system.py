@@ -171,7 +171,7 @@ class AsyncFileSystem(PathCalls):
     ) -> AsyncIterator[bytes]:
         """Yield the content of each file, in the order of `paths`; up to `parallel` of them are read at a time.
 
-        Small files share their calls to a worker. A file's error is raised at its place in the order.
+        A file's error is raised at its place in the order.
         """
         async with contextlib.aclosing(self._content_pages(paths, parallel=parallel, read_type=read_type)) as pages:
             async for page in pages:

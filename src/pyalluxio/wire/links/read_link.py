@@ -20,6 +20,7 @@ from pyalluxio.errors import DeadlineExceeded, Status, Unavailable, from_status
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FIRST_SUM, HEAD, LAST, MISS, PREFACE, TEXT_BYTES_MAX
+from pyalluxio.wire.links.socket_waits import SocketWaits
 
 # Well below the time after which anything is hedged.
 LATE_S = 0.01
@@ -64,6 +65,7 @@ class ReadLink:
         self._socket = connection
         self._send_flags = getattr(socket, "MSG_NOSIGNAL", 0)
         self._loop = asyncio.get_running_loop()
+        self._on_loop = SocketWaits(self._loop, connection.fileno())
         self._head = memoryview(bytearray(HEAD.size))
         self._poll = select.poll()
         self._poll.register(connection, select.POLLIN)
@@ -147,12 +149,12 @@ class ReadLink:
         if self._is_between_replies and (idle := self.idle) is not None:
             idle.append(self)
         else:
-            self._socket.close()
+            self.close()
 
     def close(self) -> None:
         """Close a link that no other thread uses."""
         self.idle = None
-        self._socket.close()
+        self._on_loop.end(self._socket.close)
 
     __del__ = close
 
@@ -214,10 +216,12 @@ class ReadLink:
     async def _wait(self) -> None:
         """Return when bytes may have arrived."""
         if asyncio._get_running_loop() is not self._loop:
+            if self._on_loop.is_watching:
+                self._on_loop.leave_to_thread()
             if self._poll.poll(_LATE_MS):
                 return
             await asyncio.sleep(0)  # a bare yield, at which the caller hands this coroutine to the loop
-        elif self.when_late is not None and await self._is_ready_within(LATE_S):
+        elif self.when_late is not None and await self._on_loop.readable(LATE_S):
             return
         if self.when_late is None:
             await self._wait_on_loop()
@@ -226,20 +230,9 @@ class ReadLink:
                 await self._wait_on_loop()
 
     async def _wait_on_loop(self, *, writes: bool = False) -> None:
-        if not await self._is_ready_within(self.timeout_s, writes):
+        is_ready = await (self._on_loop.writable if writes else self._on_loop.readable)(self.timeout_s)
+        if not (is_ready or self._poll.poll(0)):  # this process may have been paused
             raise DeadlineExceeded(f"No data came from the worker at {self._address} for {self.timeout_s:g} s.")
-
-    async def _is_ready_within(self, timeout_s: float, writes: bool = False) -> bool:
-        loop, descriptor = self._loop, self._socket.fileno()
-        ready: asyncio.Future[bool] = loop.create_future()
-        (loop.add_writer if writes else loop.add_reader)(descriptor, _wake, ready, True)
-        timer = loop.call_later(timeout_s, _wake, ready, False)
-        try:
-            return await ready or bool(self._poll.poll(0))  # this process may have been paused
-        finally:
-            if self._socket.fileno() == descriptor:  # not in a forked child, which shares the loop's epoll
-                timer.cancel()
-                (loop.remove_writer if writes else loop.remove_reader)(descriptor)
 
     def _failed_by(self, error: OSError) -> Exception:
         # One without a number is the program's own, such as the TimeoutError of its signal handler.
@@ -256,8 +249,3 @@ def close_all(idle: list[ReadLink]) -> None:
     with suppress(IndexError):
         while True:
             idle.pop().close()
-
-
-def _wake(ready: asyncio.Future[bool], is_ready: bool) -> None:
-    if not ready.done():
-        ready.set_result(is_ready)
