@@ -6,14 +6,18 @@ These take them from the C library of the host. They have the names and the erro
 from __future__ import annotations
 
 import errno
+import mmap
 import os
+import struct
 from functools import cache
 from typing import Any
 
 RWF_NOWAIT = 8
 _MFD_CLOEXEC = 1
 # The same on all architectures. glibc has functions for them only from version 2.36 on.
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _OPENAT2 = 424, 434, 437
+_AT_FDCWD, _RESOLVE_CACHED = -100, 0x20
+_OPEN_HOW = struct.Struct("=QQQ")  # flags, mode, resolve
 
 
 def memfd_create(name: str) -> int:
@@ -44,6 +48,47 @@ def pread_into(descriptor: int, view: memoryview, offset: int, flags: int = 0) -
         return _call("preadv64v2", descriptor, vector, 1, ctypes.c_int64(offset), flags)
     finally:
         del first  # an error's traceback would keep the caller's buffer exported
+
+
+def open_unnoticed(path: str, flags: int, may_wait: bool) -> int:
+    """Open a file so that reading it writes no access time to its disk, if this user owns it.
+
+    may_wait  otherwise it fails unless the kernel has the path in memory, and always before Linux 5.12
+    """
+    if may_wait:
+        try:
+            return os.open(path, flags | os.O_NOATIME)
+        except PermissionError:
+            return os.open(path, flags)
+    how = _OPEN_HOW.pack(flags | os.O_NOATIME, 0, _RESOLVE_CACHED)
+    descriptor: int = _typed().syscall(_OPENAT2, _AT_FDCWD, path.encode(errors="surrogateescape"), how, len(how))
+    if descriptor < 0:
+        raise BlockingIOError(errno.EAGAIN, "It cannot be opened without waiting", path)
+    return descriptor
+
+
+def is_in_page_cache(descriptor: int, begin: int, end: int) -> bool:
+    """Return whether a range of a file is in memory. Unlike `cachestat`, this leaves out pages that are being read."""
+    library, begin = _typed(), begin - begin % mmap.PAGESIZE
+    length = end - begin
+    if (address := library.mmap(0, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, begin)) == -1:
+        return False
+    pages = (_library()[0].c_char * -(-length // mmap.PAGESIZE))()
+    has_failed = library.mincore(address, length, pages)
+    library.munmap(address, length)
+    return not has_failed and 0 not in pages.raw
+
+
+@cache
+def _typed() -> Any:
+    """Return the C library with the types of the calls that a hit makes, which saves converting them in Python."""
+    ctypes, _ = _library()
+    library, number, text = ctypes.CDLL(None), ctypes.c_long, ctypes.c_char_p
+    library.syscall.argtypes = number, number, text, text, number  # of openat2
+    library.mmap.argtypes, library.mmap.restype = (number,) * 6, number
+    library.mincore.argtypes = number, number, text
+    library.munmap.argtypes = number, number
+    return library
 
 
 @cache

@@ -25,7 +25,9 @@ from pyalluxio.processes.freed_memory import give_back_when_quiet, keep_freed_me
 from pyalluxio.processes.worker import worker_port
 from pyalluxio.wire.server import own_user
 from pyalluxio.wire.server.options import group_mapping
+from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.serving.borrowing import Borrower
+from pyalluxio.worker.serving.hit_sharing import BorrowedHits
 from pyalluxio.worker.serving.link import Link
 from pyalluxio.worker.serving.logins import LinkedLogins
 from pyalluxio.worker.serving.upkeep import Reporter
@@ -68,6 +70,10 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     own_user.OF_THIS_PROCESS.is_restricted = conf.boolean(own_user.PROPERTY)
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"))
     handlers = borrower.handlers(settings.calls)
+    leases = LeaseTable()
+    hits = BorrowedHits(link)
+    replies = await hits.replies(leases, borrower, borrower.disks)
+    borrower.source = replies.source
     gc.freeze()
     gc.set_threshold(*settings.gc_threshold)
     stop = asyncio.Event()
@@ -85,6 +91,8 @@ async def _serve(link: Link, reporter: Reporter) -> None:
             disk.give_up(why)
 
     parts = [asyncio.create_task(part) for part in (reporter.run(borrower.disks), give_back_when_quiet(), stop.wait())]
+    if (read_port := server.serve_reads(replies.answer)) is not None:
+        parts.append(asyncio.create_task(hits.take_links(read_port)))
     for ended in (await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED))[0]:
         ended.result()
     with worker_port.giving_up(give_up_disks):

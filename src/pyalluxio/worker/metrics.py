@@ -3,8 +3,8 @@
 Counters are sent as differences since the last successful report to each master; zero differences are left out. Names
 have no instance prefix on the wire; the page of this worker and `report` add `Worker.`.
 
-Every way of reading calls `count_read` once for each request, and `count_fetch` for all bytes that come from an under
-storage. These two also count by user and file, which masters turn into hits and bytes saved (`obs/read_counts.py`).
+Each request is counted once, by `add_hits` or `count_read`, and `count_fetch` counts all bytes that come from an under
+storage. These also count by user and file, which masters turn into hits and bytes saved (`obs/read_counts.py`).
 """
 
 from __future__ import annotations
@@ -101,6 +101,8 @@ class WorkerMetrics:
         self._reports: list[ReportedCounters] = []
         self.reads = ReadCounts()  # those that no `ReportedCounters` has yet
         self._store: BlockStore | None = None
+        # Brings the counters and `active_reads` up to date: see `hit_log`.
+        self.count_hits: Callable[[], None] = lambda: None
 
     def watch(self, store: BlockStore) -> None:
         """Simulate other sizes of a cache from now on, beginning with the blocks that it has."""
@@ -140,6 +142,18 @@ class WorkerMetrics:
         if miss_bytes:
             self.reads.add(user, Kind.MISS, file_id, miss_bytes)
 
+    def add_hits(self, hits: Sequence[tuple[str, int, int, int]]) -> None:
+        """Count requests that the cache has answered, each with its user, block id, block length and bytes sent."""
+        add, kind, sum_bytes = self.reads.add, Kind.HIT, 0
+        for user, block_id, _, sent_bytes in hits:
+            if sent_bytes:
+                add(user, kind, block_id | SEQUENCE_MAX, sent_bytes)
+                sum_bytes += sent_bytes
+        self.add(BYTES_READ_REMOTE, sum_bytes)
+        self.add(BYTES_READ_CACHE, sum_bytes)
+        self.add(BLOCKS_ACCESSED, len(hits))
+        self.add(BLOCKS_READ_REMOTE, len(hits))
+
     def count_local(self, block_id: int, length_bytes: int, *, is_exact: bool) -> None:
         """Count a block whose file a client on this host reads by itself.
 
@@ -161,9 +175,11 @@ class WorkerMetrics:
             )
 
     def value(self, name: str, ufs: str = "") -> int:
+        self.count_hits()
         return self._counters.get((name, ufs), 0)
 
     def values(self) -> Mapping[Key, int]:
+        self.count_hits()
         return self._counters
 
     def open_reports(self) -> ReportedCounters:
@@ -177,6 +193,7 @@ class WorkerMetrics:
 
     def _hand_out(self) -> None:
         """Pass the latest reads on to the reports for all masters."""
+        self.count_hits()
         self.reads.thin(BATCH_ROWS_MAX)
         store = self._store
         simulated = [] if store is None else store.curve.take(sum(each.pinned_bytes for each in store.directories))
@@ -186,6 +203,7 @@ class WorkerMetrics:
 
     def clear(self) -> None:
         """Reset all counters; unreported values are lost, as ClearMetrics requires."""
+        self.count_hits()
         self._counters.clear()
         self._hand_out()
         for reports in self._reports:

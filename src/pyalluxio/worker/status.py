@@ -91,6 +91,7 @@ class WorkerStatus(Struct):
     def counters(self) -> dict[str, int]:
         """Return every counter by its full name."""
         metrics = self.metrics
+        metrics.count_hits()
         streams = metrics.active_reads + metrics.active_writes + metrics.active_local
         values = {
             **dict.fromkeys((f"Worker.{name}" for name in ALWAYS_REPORTED), 0),
@@ -112,5 +113,6 @@ class WorkerStatus(Struct):
 
         Blocks that have to be copied before it stops count, too.
         """
+        self.metrics.count_hits()
         streams = self.metrics.active_reads + self.metrics.active_writes
         return {"operationCount": streams + self.reporting.only_here, "rpcQueueLength": 0}

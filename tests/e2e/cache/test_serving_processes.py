@@ -242,6 +242,26 @@ async def test_a_killed_serving_process_leaves_nothing_locked(served: Cluster, w
     assert f"Serving process {serving} ended by signal 9" in worker.log_text()
 
 
+def test_read_links_are_spread_and_need_no_main_process(served: Cluster, worker: ServerProcess) -> None:
+    """All links arrive at the main process, whose one core would limit the worker."""
+    cached_block(served, "/spread")
+    pids = [*serving_pids(worker), worker.pid]
+    with served.file_system(**REMOTE) as one, served.file_system(**REMOTE) as other:
+        for fs, pid in zip((one, other), pids, strict=True):
+            before = io_bytes(pid)[1]
+            with fs.open("/spread") as file:
+                assert all(file.pread(at, MB) == CONTENT[:MB] for at in (9 * MB, 3 * MB, 30 * MB))
+            assert io_bytes(pid)[1] - before >= 2 * MB
+        with one.open("/spread") as file:
+            counted = metric(worker, "Worker_BytesReadCache")
+            os.kill(worker.pid, signal.SIGSTOP)
+            try:
+                assert file.pread(20 * MB + 5, 100_000) == CONTENT[5:100_005]
+            finally:
+                os.kill(worker.pid, signal.SIGCONT)
+            assert metric(worker, "Worker_BytesReadCache") == counted + 100_000
+
+
 def test_a_reader_outlives_its_serving_process(served: Cluster, worker: ServerProcess) -> None:
     """Its new connection reaches a process that does not know its channel."""
     cached_block(served, "/outlived")

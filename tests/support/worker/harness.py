@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -16,10 +17,12 @@ from pyalluxio.ufs.local.names import content_hash
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.read_stream import ReadStreams
@@ -27,6 +30,7 @@ from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, Blo
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
 from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.borrowing import Borrower
+from pyalluxio.worker.serving.hit_sharing import BorrowedHits, SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
@@ -87,6 +91,7 @@ class WorkerUnderTest:
     files: NamesOfOneFile
     caching: CacheRequests
     reads: ReadStreams
+    hits: SharedHits
     committed: dict[int, int] = field(default_factory=dict)
     committed_in_ufs: dict[int, int] = field(default_factory=dict)
     commit_error: AlluxioError | None = None
@@ -149,8 +154,15 @@ async def running_worker(
     name: str = "tier",
     cache_queue_max: int = 512,
     is_lent: bool = False,
+    has_links: bool = False,
+    leases: Any = None,
+    guard: Any = None,
+    options: ServerOptions | None = None,
 ) -> AsyncIterator[WorkerUnderTest]:
-    """is_lent  the port has the handlers of a serving process, which reach the worker through a link"""
+    """
+    is_lent    the port has the handlers of a serving process, which reach the worker through a link
+    has_links  it has a direct port, whose read links use `leases` and `guard`
+    """
     folder, store = tmp_path / name / "alluxioworker", tmp_path / "ufs"
     store.mkdir(exist_ok=True)
     blocks = LocalBlocks.open(
@@ -190,16 +202,24 @@ async def running_worker(
     )
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []
+    leases = leases or LeaseTable()
+    hits = SharedHits(blocks, reads, metrics, leases, guard)
+    replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
-        lender, ends = Lender(handlers, service.reads, service.writes, mistakes.append), socket.socketpair()
+        lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits)
+        ends = socket.socketpair()
         links = [Link(ends[0], partial(lender.answer, no_upkeep)), Link(ends[1])]
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
-        handlers = Borrower(links[1], service.reads.chunk_bytes_max).handlers(calls)
-    server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO)
+        borrower = Borrower(links[1], reads.chunk_bytes_max)
+        replies = await BorrowedHits(links[1]).replies(leases, borrower, borrower.disks)
+        handlers, borrower.source = borrower.handlers(calls), replies.source
+    server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
     await server.start()
+    if server.direct is not None and (read_port := server.serve_reads(replies.answer)) is not None:
+        server.direct.pass_read_links(read_port.adopt)
     caching.start()
     channel = Channel(f"127.0.0.1:{server.port}", ChannelOptions(user="tester"))
-    worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching, reads)
+    worker = WorkerUnderTest(blocks, metrics, folder, store, server, channel, files, caching, reads, hits)
     try:
         yield worker
     finally:
@@ -210,6 +230,8 @@ async def running_worker(
         for link in links:
             link.close()
             await link.until_answered(30)
+        counting.cancel()
+        hits.close()
         blocks.close()
     assert not mistakes
 

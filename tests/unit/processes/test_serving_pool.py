@@ -6,6 +6,8 @@ import asyncio
 import signal
 import socket
 import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,18 +21,26 @@ from pyalluxio.processes.worker.worker_port import Port, Settings, claimed
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.worker.serving import upkeep
+from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from tests.support.configuration import conf_of
 from tests.support.ports import free_port
 from tests.support.waiting import until
+from tests.support.worker.harness import running_worker
 
 NO_STREAMS: Any = None
 
 
-def pool_of_one() -> ServingPool:
+@pytest.fixture
+async def hits(tmp_path: Path) -> AsyncIterator[SharedHits]:
+    async with running_worker(tmp_path) as worker:
+        yield worker.hits
+
+
+def pool_of_one(hits: SharedHits | None = None) -> ServingPool:
     conf = Configuration(role="worker").with_overrides({"alluxio.worker.bind.host": "127.0.0.1"})
     settings = Settings(conf, Port(free_port(), True, None), [], (700, 10, 10))
-    return ServingPool(1, settings, Lender([], NO_STREAMS, NO_STREAMS, pytest.fail), CallTimes(), dict)  # type: ignore[arg-type]
+    return ServingPool(1, settings, Lender([], NO_STREAMS, NO_STREAMS, pytest.fail, hits=hits), CallTimes(), dict)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("cpus", "count"), [(1, 1), (2, 2), (96, 4)])
@@ -82,11 +92,11 @@ async def test_a_process_of_another_version_does_not_serve(
 
 
 async def test_a_process_that_hangs_is_killed(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    hits: SharedHits, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """It would keep its locks, and the kernel would keep giving it a share of the new connections."""
     monkeypatch.setattr(serving_pool, "RESTART", RetryPolicy.counted(1, 0, 0))
-    pool = pool_of_one()
+    pool = pool_of_one(hits)
     pool.start()
     try:
         await until(lambda: pool.serving_count == 2, 60)

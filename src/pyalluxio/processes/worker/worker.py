@@ -68,6 +68,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import permissions, tier_directories
+from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.masters.heartbeat import ReportSettings
 from pyalluxio.worker.masters.lowered_quota import settle
@@ -89,6 +90,7 @@ from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
 from pyalluxio.worker.rpc.write_stream import WriteStreams
+from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.status import WorkerStatus
 from pyalluxio.worker.ufs.known_files import KnownFiles
@@ -116,6 +118,7 @@ def run(conf: Configuration) -> int:
               found for very long.
     """
     keep_freed_memory()
+    signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `sendfile` has no flag against it
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_main(conf))
 
@@ -263,7 +266,11 @@ async def _serve(conf: Configuration) -> None:
         versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
         handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
+        leases = LeaseTable()
+        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None)
+        on_exit.callback(hits.close)
         server = await _listen(conf, port, handlers, groups, verifier, times)
+        hits.serve_links(server)
         settings = _settings(conf, port._replace(number=server.port), server.offer, handlers)
         lender = Lender(
             handlers,
@@ -273,6 +280,7 @@ async def _serve(conf: Configuration) -> None:
             server.registry,
             access.guard if access else None,
             server.shares,
+            hits,
         )
         pool = ServingPool(process_count - 1, settings, lender, times, blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
@@ -302,6 +310,7 @@ async def _serve(conf: Configuration) -> None:
         )
         await _all_of(
             pool.watch(),
+            hits.counter.run(),
             reporting.run(),
             pins.run(),
             shares.run(),

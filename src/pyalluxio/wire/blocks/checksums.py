@@ -150,6 +150,25 @@ class Checksums:
         ends = (min(start + SPAN_BYTES, end) for start in range(begin, end, SPAN_BYTES))
         return _of_spans([self._values[(stop - 1) // PIECE_BYTES] for stop in ends])
 
+    def of_runs(self, descriptor: int, begin: int, end: int) -> tuple[int, list[int]]:
+        """Return the length of the first run of a frame (`read_frames.py`), and the checksums for its head.
+
+        Only pieces that the range cuts are read from the block's file. Damage in them makes the reader's check fail.
+        """
+        values, per_span = self._values, SPAN_BYTES // PIECE_BYTES
+        first, last = begin // PIECE_BYTES, (end - 1) // PIECE_BYTES
+        in_span = first % per_span
+        ends_of_spans = values[first - in_span + per_span - 1 : last : per_span]
+        sums = [values[first - 1] if in_span else 0, *ends_of_spans, values[last]]
+        if skipped := begin % PIECE_BYTES:
+            sums[0] = extend(sums[0], os.pread(descriptor, skipped, begin - skipped))
+        if (used := end % PIECE_BYTES) and end < self.length_bytes:
+            piece = os.pread(descriptor, min(PIECE_BYTES, self.length_bytes - end + used), end - used)
+            crc = extend(values[last - 1] if last % per_span else 0, piece[:used])
+            if extend(crc, piece[used:]) == values[last]:
+                sums[-1] = crc
+        return min(end - begin, SPAN_BYTES - begin % SPAN_BYTES), sums
+
     def of_block(self) -> int:
         """Return the CRC32C of all bytes, from the stored checksums alone."""
         crc = 0

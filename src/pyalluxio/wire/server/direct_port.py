@@ -9,6 +9,7 @@ Rule 3: a client that does not read its replies is not read from either. Its rep
 Rule 4: requests count in the budget until their calls end. While it is full, a link with calls is not read from.
 Rule 5: with TLS, the port demands the same certificates as the RPC port. A handshake has the time of the greeting.
 Rule 6: with fair queueing, a link is read in the turns of its user. One who has most of the links gets no further one.
+Rule 7: a connection that begins with the preface of a read link is passed on (`read_port.py`), and keeps no place here.
 """
 
 from __future__ import annotations
@@ -16,10 +17,11 @@ from __future__ import annotations
 import asyncio
 import hmac
 import logging
+import os
 import secrets
 import ssl
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from operator import attrgetter
 from typing import Any
@@ -29,6 +31,7 @@ from google.protobuf.message import DecodeError
 from pyalluxio.errors import AlluxioError, RemoteProtocolError, Status, Unauthenticated, Unavailable
 from pyalluxio.fairness.intake import Intake
 from pyalluxio.wire.auth.tls import ServerContexts
+from pyalluxio.wire.blocks.read_frames import PREFACE
 from pyalluxio.wire.budget import CALL_BYTES, Account, Budget, message_too_large
 from pyalluxio.wire.gen import sasl_pb2
 from pyalluxio.wire.links import call_frames
@@ -79,6 +82,7 @@ class DirectPort:
         self.is_stopping = False
         self.gate = gate
         self.contexts: ServerContexts | None = None
+        self.take_read_link: Callable[[int], None] | None = None
         self._listener: Listener | None = None
 
     async def start(self, host: str, port: int) -> int:
@@ -114,15 +118,28 @@ class DirectPort:
         for link in list(self.links):
             link.close()
 
-    def channel_of(self, greeting: bytes) -> str:
-        """Return the id of the channel that a greeting names. Raises Unauthenticated."""
-        try:
-            message = sasl_pb2.SaslMessage.FromString(greeting)
-        except DecodeError:
-            raise Unauthenticated("The greeting is not a SaslMessage.") from None
-        if not hmac.compare_digest(message.directSecret, self.secret):
-            raise Unauthenticated("This port was not offered by this process; authenticate on its RPC port first.")
-        return message.clientId
+    def pass_read_links(self, take: Callable[[int], None]) -> None:
+        """Have `take` called with the descriptor of each read link, which it has to close."""
+        assert self._listener is not None, "the port has started"
+        self.take_read_link = take
+        self._listener.passing_max = self._listener.connections_max
+
+    def require_place(self) -> None:
+        """Raise Unavailable if a further link would take a place that is meant for arriving read links."""
+        listener = self._listener
+        if listener is not None and len(listener.slots) - len(listener.idle_since_s) >= listener.connections_max:
+            raise Unavailable(f"This port has {listener.connections_max} links, the maximum; further clients use gRPC.")
+
+
+def channel_of(greeting: bytes, secret: bytes) -> str:
+    """Return the id of the channel that a greeting names. Raises Unauthenticated."""
+    try:
+        message = sasl_pb2.SaslMessage.FromString(greeting)
+    except DecodeError:
+        raise Unauthenticated("The greeting is not a SaslMessage.") from None
+    if not hmac.compare_digest(message.directSecret, secret):
+        raise Unauthenticated("This port was not offered by this process; authenticate on its RPC port first.")
+    return message.clientId
 
 
 class _Link(asyncio.Protocol):
@@ -141,6 +158,7 @@ class _Link(asyncio.Protocol):
         self._intake: Intake | None = None
         self._handshake: Intake | None = None  # takes the bytes of TLS until it is established
         self._read_bytes = 0  # in the latest read from the socket
+        self._first_bytes: bytes | None = b""  # None once they differ from the preface of a read link
 
     def peer(self) -> str:
         return self._peer
@@ -238,6 +256,15 @@ class _Link(asyncio.Protocol):
             return b""
 
     def data_received(self, data: bytes) -> None:
+        if self._first_bytes is not None and self._port.take_read_link is not None:
+            data = self._first_bytes = self._first_bytes + data
+            if data == PREFACE:
+                with suppress(OSError):  # no descriptor is free, and the client uses gRPC
+                    self._port.take_read_link(os.dup(self._socket.transport.get_extra_info("socket").fileno()))
+                self._socket.transport.abort()
+            if PREFACE.startswith(data):
+                return
+        self._first_bytes = None
         if self._channel_id or self._intake is None or self._port.contexts is None:
             self._receive(data)
         else:
@@ -286,7 +313,8 @@ class _Link(asyncio.Protocol):
     def _greet(self, code: int, body: bytes) -> None:
         if code != call_frames.GREETING:
             raise Unauthenticated("A direct link must begin with a greeting.")
-        channel_id = self._port.channel_of(body)
+        channel_id = channel_of(body, self._port.secret)
+        self._port.require_place()
         self._leave_login = self._port.gate.registry.when_ended(channel_id, self._login_ended)
         if (shares := self._port.dispatcher.shares) is not None and self._intake is not None:
             identity = self._port.gate.registry.identify(channel_id)

@@ -104,13 +104,13 @@ class Dispatcher:
         current_request.set(call)
         await self.run(handler.method.path, handler.method.name, self._exchange(handler, call, stream), stream.end)
 
-    def in_turns(self, path: str, call: Call, work: Awaitable[None]) -> Awaitable[None]:
+    def in_turns(self, path: str, call: Call, work: Awaitable[None], *, has_turn: bool = False) -> Awaitable[None]:
         """Return the work of a call that has its identity, for the current task, by rule 5."""
         if self.shares is None:
             return work
         share = self.shares.of_call(path, call)
         current_share.set(share)
-        return share.paced(work)
+        return share.paced(work, has_turn=has_turn)
 
     async def run(self, path: str, name: str, work: Awaitable[None], end: End) -> None:
         """Await the work of a call, and end the call by the rules above; it is logged by `path`, counted by `name`."""

@@ -106,6 +106,16 @@ class Gate:
             return identity
         return self.registry.find(channel_id) or ANONYMOUS
 
+    async def identify_link(self, channel_id: str) -> Identity:
+        """Return the identity of a channel that has logged in to any process. Raises Unauthenticated, Unavailable."""
+        if self._shared is not None and channel_id and self.registry.find(channel_id) is None:
+            await self.look_up(channel_id)
+        return self.registry.identify(channel_id)
+
+    def note_use(self, channel_id: str) -> None:
+        """Keep a channel from counting as stale."""
+        self._used.add(channel_id)
+
     def end_with_login(self, channel_id: str) -> None:
         """Make the current task, which serves a stream, end with the login of its channel.
 

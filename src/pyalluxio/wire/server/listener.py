@@ -112,6 +112,7 @@ class Listener:
         self._sockets = list(sockets)
         self._protocol_for = protocol_for
         self.connections_max = connections_max
+        self.passing_max = 0  # further places, for connections that their protocol passes on or refuses at once
         self._idle_s = idle_s
         self._tls = tls
         self._opening: set[asyncio.Task[None]] = set()
@@ -141,7 +142,7 @@ class Listener:
 
     def _accept(self, listening: socket.socket) -> None:
         for count in range(ACCEPTS_PER_STEP):
-            is_port_full = len(self.slots) >= self.connections_max
+            is_port_full = len(self.slots) >= self.connections_max + self.passing_max
             is_full = is_port_full or not open_files.has_room_for_connection(listening.fileno())
             if is_full and count:
                 return  # only the event loop knows whether a further connection waits

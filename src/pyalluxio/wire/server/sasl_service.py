@@ -139,6 +139,7 @@ class SaslService:
         self._closing = asyncio.Event()
         self.keeps_channels = False  # once the server begins to stop
         self.offer: Offer | None = None  # of direct calls
+        self.offers_reads = False  # on the same port
 
     async def authenticate(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[Any]:
         try:
@@ -208,6 +209,8 @@ class SaslService:
         reply = sasl_pb2.SaslMessage(messageType=sasl_pb2.SUCCESS)
         if self.offer is not None and first.directVersion == VERSION:
             reply.directPort, reply.directSecret, reply.rpcPort = self.offer
+            if self.offers_reads:
+                reply.readPort = self.offer.port
         return reply
 
     async def _until_ended(self, messages: _Messages, ended: asyncio.Future[AlluxioError]) -> AlluxioError | None:

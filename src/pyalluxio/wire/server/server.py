@@ -25,6 +25,7 @@ from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
 from pyalluxio.wire.server.engine import Engine, Gate, ServerOptions
 from pyalluxio.wire.server.handlers import Handler, handlers_of
+from pyalluxio.wire.server.read_port import Answer, ReadPort
 from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
 
 log = logging.getLogger(__name__)
@@ -63,6 +64,7 @@ class Server:
         """
         self._direct_port = direct_port
         self.direct: DirectPort | None = None
+        self.reads: ReadPort | None = None
         self.offer: Offer | None = None
         self._host = host
         self._requested_port = port
@@ -93,7 +95,7 @@ class Server:
             self._sasl = SaslService(self.authenticator, self.registry, self._shared_logins)
             self._handlers += handlers_of(sasl_service.SERVICE, self._sasl, authenticated=False)
         address = f"{self._host}:{self._requested_port}"
-        dispatcher = Dispatcher(
+        dispatcher = self._dispatcher = Dispatcher(
             self._handlers,
             times=self._times,
             shares=self.shares,
@@ -121,6 +123,13 @@ class Server:
         self.offer = offer
         if self._sasl is not None:
             self._sasl.offer = offer
+
+    def serve_reads(self, answer: Answer) -> ReadPort | None:
+        """Offer read links with the direct port, if one is announced; return what serves those of this process."""
+        if self.offer is not None and self._sasl is not None:
+            self.reads = ReadPort(answer, self.offer.secret, self._dispatcher, self._gate, self._options, self.budget)
+            self._sasl.offers_reads = True
+        return self.reads
 
     async def _open_direct(self, dispatcher: Dispatcher, wanted_port: int) -> None:
         direct = DirectPort(dispatcher, self._gate, self._options, self.budget)
@@ -151,6 +160,8 @@ class Server:
         stopping = asyncio.gather(*(part.stop(grace_s) for part in (engine, self.direct) if part is not None))
         idle = asyncio.ensure_future(self._gate.until_idle())
         try:
+            if self.reads is not None:
+                await self.reads.stop(grace_s)
             await asyncio.wait((stopping, idle), return_when=asyncio.FIRST_COMPLETED)
         finally:
             idle.cancel()

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
@@ -134,6 +135,13 @@ class Guard:
         """Check that a caller may read the cached bytes of a block."""
         if not identity.is_node and self._rights.known(identity, file_id_of_block(block_id), signed) is None:
             await self._new_grant(block_id, identity, signed, "")
+
+    async def reader_until_s(self, block_id: int, identity: Identity, signed: bytes) -> float:
+        """Like `check_reader`; return until when, by `time.monotonic`, the caller needs no further check."""
+        await self.check_reader(block_id, identity, signed)
+        return (
+            math.inf if identity.is_node else self._rights.known_until_s(identity, file_id_of_block(block_id), signed)
+        )
 
     def _get_block(self, function: Function, request: Any, call: Call) -> Any:
         if self._passes_at_once(request, call.identity):

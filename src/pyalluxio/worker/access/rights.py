@@ -105,6 +105,12 @@ class Rights:
         kept = self._kept.get((holder_of(identity), file_id))
         return kept[0] if kept is not None and self._clock() < kept[1] else None
 
+    def known_until_s(self, identity: Identity, file_id: int, signed: bytes) -> float:
+        """Return when the grant of `known` ends; a time in the past if there is none."""
+        if signed and (grant := self.shown(identity, file_id, signed)) is not None:
+            return self._signers[key_id_of(signed)].end_s(grant)
+        return self._kept.get((holder_of(identity), file_id), (None, 0.0))[1]
+
     async def to_read(self, identity: Identity, file_id: int, signed: bytes = b"") -> Any:
         """Return a new Grant to read a file. Raises like `answer`."""
         try:

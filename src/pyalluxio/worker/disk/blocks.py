@@ -169,6 +169,7 @@ class BlockFiles:
         self._subfolders_max = subfolders_max
         self._permissions = private_folder.PRIVATE if is_private else permissions
         self._locks: dict[Location, int] = {}
+        self.types: dict[Location, str] = {}  # of the file systems
         self._in_memory: set[Location] = set()
         self._found_count: dict[Location, int] = {}  # grows while a directory is opened
         self._remembered: OrderedDict[BlockId, Checksums] = OrderedDict()
@@ -560,7 +561,8 @@ class BlockFiles:
             private_folder.reopen(path, self._permissions, progress)
 
     def _check_room(self, location: Location, path: str, capacity_bytes: int) -> None:
-        if file_system_type(path) not in _MEMORY_TYPES:
+        self.types[location] = file_system_type(path)
+        if self.types[location] not in _MEMORY_TYPES:
             return
         self._in_memory.add(location)
         room = os.statvfs(path)

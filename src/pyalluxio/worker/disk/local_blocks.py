@@ -31,6 +31,7 @@ from pyalluxio.ids import BlockId, InodeId, SessionId, file_id_of_block
 from pyalluxio.obs.request_id import current_user
 from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.worker.disk.block_index import WrittenIndex
 from pyalluxio.worker.disk.block_io import checksums_of, despite_full_disk
 from pyalluxio.worker.disk.blocks import PERMISSIONS, BlockFiles, BlockUnreadable, FoundBlock, OpenBlock, unwritten
 from pyalluxio.worker.disk.disk import Disk
@@ -55,8 +56,6 @@ REMOVE_TIMEOUT_S = 60.0
 MEASURED_FOR_S = 1.0
 # How long a client's new block waits for space while pins are being released.
 ROOM_TIMEOUT_S = 10.0
-# Leases last a fraction of this, unless their reader is slow.
-LEASES_TIMEOUT_S = 1.0
 # Deleting more files takes milliseconds even in memory.
 DELETED_AT_ONCE_MAX = 32
 # Larger numbers are evicted or forgotten in steps, between which the event loop serves other tasks.
@@ -109,13 +108,18 @@ class LocalBlocks:
         self.damaged: dict[BlockId, int] = {}
         # Has the masters informed soon, since a partial block has gained pages: see `reporting`.
         self.report_soon: Callable[[], None] = _nothing
+        # Tells the store of the latest hits and their locks: see `hit_log`.
+        self.count_hits: Callable[[], None] = _nothing
+        self.index = WrittenIndex(store.locations)
+        store.on_readable = self.index.change
+        for part in store.parts(with_partial=True):
+            for block in part:
+                self.index.change(block, True)
         self.waiting_writers = WaitingWriters(store, lambda file_ids: self.stored_files(file_ids))
         # The space that partial blocks have for pages that are not on the disk yet; see `open_pages`.
         self.unwritten_bytes = dict.fromkeys(store.locations, 0)
         self._measured_s = dict.fromkeys(store.locations, -math.inf)
         self._waiting: dict[BlockId, list[asyncio.Future[None]]] = {}
-        self._leases: set[asyncio.Future[None]] = set()
-        self._outlasting_count = 0
         self._committing: set[BlockId] = set()
         self._written: dict[BlockId, int] = {}  # descriptors that the next change of their block closes
         self._disks = {
@@ -200,6 +204,7 @@ class LocalBlocks:
         for disk in self._disks.values():
             disk.close()
         self.files.close()
+        self.index.close()
 
     def disk(self, location: Location) -> Disk:
         return self._disks[location]
@@ -356,17 +361,15 @@ class LocalBlocks:
         return await self.waiting_writers.until_room(file_id, attempt)
 
     async def _attempt(self, reserve: Callable[[], Awaitable[_T]], *, may_unpin: bool) -> _T:
-        """Call `reserve`, and again after leases have ended, or unneeded pins."""
+        """Call `reserve`, and again after unneeded pins have ended."""
         until_s = time.monotonic() + ROOM_TIMEOUT_S
-        is_first = True
         while True:
             try:
+                self.count_hits()
                 return await reserve()
             except OutOfSpace:
-                has_outlasted = is_first and await self.outlast_leases()
-                if not (has_outlasted or (may_unpin and time.monotonic() < until_s and await self.make_room())):
+                if not (may_unpin and time.monotonic() < until_s and await self.make_room()):
                     raise
-                is_first = False
 
     async def measure(self, location: Location) -> None:
         """Find out how much of a directory's quota its disk can hold. Raises Unavailable: the disk was given up."""
@@ -405,6 +408,7 @@ class LocalBlocks:
                 return
             location = evicted[0].location
             await asyncio.sleep(0)
+            self.count_hits()
 
     def open_writer(self, session_id: SessionId, block_id: BlockId) -> BlockWriter:
         """Return a writer into a block that `create` began."""
@@ -694,36 +698,6 @@ class LocalBlocks:
                 if not waiter.done():
                     waiter.set_result(None)
 
-    def may_lease(self, block: CommittedBlock) -> bool:
-        """Return whether a block may stay locked without a reader: not while a call waits for locks to end."""
-        is_here = self.store.committed(block.block_id) is block
-        return is_here and not self._outlasting_count and block.block_id not in self._waiting
-
-    def lease(self, block: CommittedBlock) -> Callable[[], None]:
-        """Lock a block for a serving process that expects further reads; return the function that unlocks it."""
-        locked = self.store.lock(block.block_id)
-        assert locked is block, "see `may_lease`"
-        ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._leases.add(ended)
-
-        def end() -> None:
-            self.unlock(block)
-            self._leases.remove(ended)
-            ended.set_result(None)
-
-        return end
-
-    async def outlast_leases(self) -> bool:
-        """Wait until only blocks that are being read are locked; return whether there were leases."""
-        if not self._leases:
-            return False
-        self._outlasting_count += 1
-        try:
-            await asyncio.wait(self._leases, timeout=LEASES_TIMEOUT_S)
-        finally:
-            self._outlasting_count -= 1
-        return True
-
     # --- removing and moving ------------------------------------------------------------------------------------
 
     async def remove(self, block_id: BlockId, timeout_s: float = REMOVE_TIMEOUT_S) -> bool:
@@ -735,6 +709,7 @@ class LocalBlocks:
             async with asyncio.timeout(timeout_s):
                 while True:
                     try:
+                        self.count_hits()
                         block = self.store.remove(block_id)
                         break
                     except BlockIsRead:
@@ -759,6 +734,7 @@ class LocalBlocks:
 
         Raises:   BlockDoesNotExist, InvalidArgument, OutOfSpace as the store does; BlockIsRead: it is being read.
         """
+        self.count_hits()
         placed = self.store.begin_move(session_id, block_id, medium)
         if placed is None:
             return
@@ -774,6 +750,7 @@ class LocalBlocks:
             with closing(source):
                 checksums = await copy_block(source, target, copy)
             await target.change(self.files.commit, placed.location, session_id, block_id, checksums)
+            self.count_hits()
             old = self.store.finish_move(block, placed.location)
         except BaseException:
             self.store.abort_move(block, placed.location)

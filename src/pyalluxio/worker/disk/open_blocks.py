@@ -27,8 +27,6 @@ class Opener(Protocol):
     mend: Callable[[BlockId, int, int], Awaitable[None]] | None
 
     def unlock(self, block: CommittedBlock) -> None: ...
-    def may_lease(self, block: CommittedBlock) -> bool: ...
-    def lease(self, block: CommittedBlock) -> Callable[[], None]: ...
     def keep_open(self, block: TemporaryBlock, descriptor: int) -> None: ...
     async def clear_disk(self, session_id: SessionId, block_id: BlockId, refused_bytes: int) -> None: ...
     async def grow(
@@ -52,14 +50,6 @@ class BlockReader:
     async def read(self, offset: int, length: int) -> bytes:
         """Return exactly `length` verified bytes from `offset`; raises as `ReadFile.read`."""
         return await self.file.read(offset, length)
-
-    @property
-    def may_be_leased(self) -> bool:
-        return self._blocks.may_lease(self.block)
-
-    def lease(self) -> Callable[[], None]:
-        """Keep the block locked beyond `close`, until the returned function is called."""
-        return self._blocks.lease(self.block)
 
     def close(self) -> None:
         if self._is_locked:

@@ -18,6 +18,7 @@ import os
 import struct
 from typing import NamedTuple
 
+from pyalluxio import system_calls
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks import checksums as spans
 from pyalluxio.wire.blocks.checksums import Checksums, crc32c
@@ -84,10 +85,32 @@ def read_pages(descriptor: int, block_id: BlockId) -> Pages | None:
     return found
 
 
+def read_slots(
+    descriptor: int, file_bytes: int, block_id: int, block_bytes: int, begin: int, end: int, may_wait: bool
+) -> Checksums | None:
+    """Return checksums that are filled in for a range; None unless the file has its pages, and is of such a block.
+
+    Raises:   BlockingIOError: the slots are not in memory, and it may not wait.  OSError.
+    """
+    slot_bytes, pages = _slot_bytes(), range(begin // page_bytes(), page_count(min(end, block_bytes)))
+    if not pages or file_bytes != block_bytes + page_count(block_bytes) * slot_bytes + _FOOTER.size + _SEAL.size:
+        return None
+    slots_at, length = block_bytes + pages.start * slot_bytes, len(pages) * slot_bytes
+    if not (may_wait or system_calls.is_in_page_cache(descriptor, slots_at, slots_at + length)):
+        raise BlockingIOError
+    slots, checksums = os.pread(descriptor, length, slots_at), Checksums(block_bytes)
+    for page, start in enumerate(range(0, length, slot_bytes), pages.start):
+        slot = slots[start : start + slot_bytes]
+        if not any(slot) or slot != _sealed(block_id, page, slot[: -_SEAL.size]):
+            return None
+        checksums.set_span(page, slot[: -_SEAL.size])
+    return checksums
+
+
 def _slot_bytes() -> int:
     return spans.span_record_bytes() + _SEAL.size
 
 
-def _sealed(block_id: BlockId, page: int, content: bytes) -> bytes:
+def _sealed(block_id: int, page: int, content: bytes) -> bytes:
     """Return the content with a checksum that is valid only at this place of this block."""
     return content + _SEAL.pack(crc32c(content, crc32c(_PLACE.pack(block_id, page))))

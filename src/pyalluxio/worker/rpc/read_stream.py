@@ -53,7 +53,7 @@ class ReadStreams:
         commit_small: Commit | None = None,
     ) -> None:
         self._relay = relay
-        self._heat = heat
+        self.heat = heat
         self._blocks = blocks
         self._metrics = metrics
         self.chunk_bytes_max = chunk_bytes_max
@@ -103,6 +103,7 @@ class ReadStreams:
         if is_copy(request):
             return []
         store, options = self._blocks.store, request.open_ufs_block_options
+        self._blocks.count_hits()
         before = store.curve.sums() if request.length > self.chunk_bytes_max else None
         end, may_cache = request.offset + request.length, not (options.no_cache or options.block_in_ufs_tier)
         block_id, length, user = BlockId(request.block_id), options.block_size, current_user()
@@ -115,8 +116,8 @@ class ReadStreams:
         """Count the bytes that were sent for a request, and return their number."""
         if isinstance(source, LocalBlock):
             block_bytes, hit_bytes, miss_bytes = source.reader.length_bytes, source.sent_bytes, 0
-            if self._heat is not None:
-                self._heat.note(request.block_id, block_bytes, hit_bytes)
+            if self.heat is not None:
+                self.heat.note(request.block_id, block_bytes, hit_bytes)
         else:
             block_bytes = request.open_ufs_block_options.block_size
             hit_bytes, miss_bytes = source.hit_bytes, source.miss_bytes
@@ -124,15 +125,6 @@ class ReadStreams:
             request.block_id, block_bytes, request.offset, hit_bytes, miss_bytes, is_copy=is_copy(request)
         )
         return hit_bytes + miss_bytes
-
-    def count_leased(self, request: Any, block_bytes: int, read_count: int, sent_bytes: int) -> None:
-        """Count the reads that a serving process has answered from the lease that it got for a request."""
-        _count_blocks(self._metrics, read_count - 1)  # the first was counted when the block was opened
-        store = self._blocks.store
-        store.curve.note_unseen(store.committed(request.block_id), sent_bytes - request.length)
-        if self._heat is not None:
-            self._heat.note(request.block_id, block_bytes, sent_bytes, read_count)
-        self._metrics.count_read(request.block_id, block_bytes, request.offset, sent_bytes, is_copy=is_copy(request))
 
     async def mend(self, block_id: BlockId, begin: int, end: int) -> None:
         """Mend a range of a block in which a serving process has found damage."""
@@ -184,7 +176,8 @@ class LocalBlock(FileRange):
     def __init__(self, reader: BlockReader, offset: int, length: int, metrics: WorkerMetrics) -> None:
         super().__init__(reader.file, offset, min(reader.length_bytes, offset + length))
         self.reader = reader
-        _count_blocks(metrics, 1)
+        metrics.add(counters.BLOCKS_ACCESSED)
+        metrics.add(counters.BLOCKS_READ_REMOTE)
 
     async def close(self) -> None:
         self.reader.close()
@@ -193,8 +186,3 @@ class LocalBlock(FileRange):
 def is_copy(request: Any) -> bool:
     """Return whether a ReadRequest comes from a server that copies, mends or persists the block, not from a user."""
     return bool(request.wantsChecksum or request.isForMending or request.isForServer)
-
-
-def _count_blocks(metrics: WorkerMetrics, read_count: int) -> None:
-    metrics.add(counters.BLOCKS_ACCESSED, read_count)
-    metrics.add(counters.BLOCKS_READ_REMOTE, read_count)

@@ -69,7 +69,7 @@ async def send_block(
         return
     client_is_done: asyncio.Task[None] | None = None
     try:
-        _check(first)
+        check_request(first)
         chunk = chunk_bytes(first, chunk_bytes_max)
         if first.length > chunk:  # a reply of one chunk is sent before the client could cancel it
             client_is_done = asyncio.create_task(_take_acknowledgements(requests))
@@ -98,7 +98,7 @@ async def small_range(request: Any, opened: Callable[[Any], AbstractAsyncContext
 
     It does not wait until a block from the under storage is cached.
     """
-    _check(request)
+    check_request(request)
     if request.length > SMALL_BLOCK_BYTES_MAX:
         raise InvalidArgument(
             f"GetBlock requests {request.length} bytes, more than {SMALL_BLOCK_BYTES_MAX}; use ReadBlock."
@@ -118,7 +118,8 @@ def chunk_bytes(request: Any, chunk_bytes_max: int) -> int:
     return int(min(request.chunk_size if request.chunk_size > 0 else CHUNK_BYTES_DEFAULT, chunk_bytes_max))
 
 
-def _check(request: Any) -> None:
+def check_request(request: Any) -> None:
+    """Raise InvalidArgument unless a ReadRequest names a valid range."""
     check_block_id(request.block_id, "ReadBlock")
     if request.offset < 0 or request.length <= 0 or request.open_ufs_block_options.offset_in_file < 0:
         raise InvalidArgument(

@@ -88,7 +88,6 @@ class BlockWorkerService:
 
     async def move_block(self, request: Any, call: Any) -> Any:
         check_block_id(request.block_id, "MoveBlock")
-        await self._blocks.outlast_leases()
         await self._blocks.move(MIGRATE, BlockId(request.block_id), request.medium_type)
         return pb.MoveBlockResponse()
 
@@ -98,7 +97,7 @@ class BlockWorkerService:
         return pb.ClearMetricsResponse()
 
     async def free_worker(self, request: Any, call: Any) -> Any:
-        await self._blocks.outlast_leases()
+        self._blocks.count_hits()
         freed = await free_all(self._blocks)
         self._metrics.add(counters.BLOCKS_DELETED, freed.deleted)
         return pb.FreeWorkerResponse(freedBlocks=freed.deleted, onlyCopies=freed.only_copies, blocksInUse=freed.in_use)

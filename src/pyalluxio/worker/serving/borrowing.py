@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Iterable
-from contextlib import ExitStack, aclosing, asynccontextmanager, closing
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
 
@@ -21,10 +21,9 @@ from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
-from pyalluxio.worker.rpc.sending import Source, chunk_bytes, send_block
+from pyalluxio.worker.rpc.sending import FileRange, Source, send_block
 from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
 from pyalluxio.worker.serving import messages
-from pyalluxio.worker.serving.leases import Lease, Leases
 from pyalluxio.worker.serving.link import Exchange, Link, Message
 from pyalluxio.worker.serving.messages import LentFile, Progress, opening, packed, unpacked
 
@@ -32,12 +31,13 @@ _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "Write
 
 
 class Borrower:
-    """Serves the calls of one serving process."""
+    """Serves the calls of one serving process, and is the `MainProcess` of its replies."""
 
     def __init__(self, link: Link, chunk_bytes_max: int) -> None:
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
-        self._leases = Leases()
+        # Of a ReadBlock; `Replies.source` takes its place, and answers hits without the main process.
+        self.source: Callable[[Call, Any], AbstractAsyncContextManager[Source]] = self.opened
         self._chunk_bytes_max = chunk_bytes_max
 
     def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
@@ -55,22 +55,11 @@ class Borrower:
     # --- blocks -----------------------------------------------------------------------------------------------------
 
     def _read_block(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
-        return send_block(requests, partial(self._source, call), min(self._chunk_bytes_max, call.chunk_bytes_max))
+        return send_block(requests, partial(self.source, call), min(self._chunk_bytes_max, call.chunk_bytes_max))
 
     @asynccontextmanager
-    async def _source(self, call: Call, request: Any) -> AsyncIterator[Source]:
-        # Mending gets a file without checksums, and the bytes of a lease all count for the user of its call.
-        is_for_server = request.isForMending or request.wantsChecksum or request.isForServer or request.forUser
-        is_usual = not (request.promote or is_for_server)
-        is_part = is_usual and request.length <= chunk_bytes(request, self._chunk_bytes_max)
-        mend = partial(self._mend, call, request.block_id)
-        if is_part and (lease := self._leases.find(request, call.identity)):
-            with lease.reading(request.offset, request.length, mend) as source:
-                yield source
-            return
-        subject = messages.PART if is_part and self._leases.has_room else messages.READ
-        with ExitStack() as held:
-            exchange = held.enter_context(closing(self._link.begin(opening(subject, call))))
+    async def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AsyncIterator[Source]:
+        with closing(self._link.begin(opening(messages.READ if finishes else messages.PART, call))) as exchange:
             exchange.post(request.SerializeToString())
             first = await exchange.receive()
             if first is None or first.descriptor is None:
@@ -82,16 +71,20 @@ class Borrower:
                     pass
                 return
             lent, disk, descriptor = self._lent(first)
-            held.pop_all()
-        lease = Lease(exchange, ReadFile(disk, descriptor, lent.path, Checksums.of_record(lent.checksums)), lent.end)
-        with lease.reading(request.offset, request.length, mend) as source:
-            if lent.is_lease:
-                self._leases.add(request.block_id, call.identity, lease)
-            else:
-                lease.release()
-            yield source
+            mend = partial(self.mend, call, request.block_id)
+            file = ReadFile(disk, descriptor, lent.path, Checksums.of_record(lent.checksums), mend)
+            source = FileRange(file, request.offset, lent.end)
+            try:
+                yield source
+            finally:
+                file.close()
+                exchange.post(packed((source.sent_bytes,)))
+                exchange.close(cancels=False)
 
-    async def _mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
+    async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
+        return float(unpacked(await self._ask(messages.RIGHT, packed((block_id, grant)), call))[0])
+
+    async def mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
         with closing(self._link.begin(opening(messages.MEND, call))) as exchange:
             exchange.post(packed((block_id, begin, end)))
             await exchange.receive()

@@ -23,6 +23,7 @@ from pyalluxio.worker.rpc.read_stream import LocalBlock, ReadStreams
 from pyalluxio.worker.rpc.sending import Source, chunk_bytes
 from pyalluxio.worker.rpc.write_stream import NewBlock, WriteStreams
 from pyalluxio.worker.serving import messages
+from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.link import Exchange
 from pyalluxio.worker.serving.logins import AllLogins
 from pyalluxio.worker.serving.messages import LentFile, Progress, packed, unpacked
@@ -40,6 +41,7 @@ class Lender:
         registry: ChannelRegistry | None = None,
         guard: Guard | None = None,
         shares: CallShares | None = None,
+        hits: SharedHits | None = None,
     ) -> None:
         """
         registry  the channels of the main process's server
@@ -47,6 +49,7 @@ class Lender:
         shares    those of the main process's server, so that a user has one share however his calls arrive
         """
         self._guard = guard
+        self._hits = hits
         self._logins = AllLogins(ChannelRegistry() if registry is None else registry)
         # Its times are not reported: the serving processes count their calls themselves.
         self._dispatcher = Dispatcher(handlers, on_fatal=on_fatal, shares=shares)
@@ -62,7 +65,7 @@ class Lender:
         else:
             current_request.set(None if subject == messages.UPKEEP else call)
             work: Awaitable[None] = self._carry_out(subject, call, exchange, upkeep)
-            if subject in (messages.READ, messages.PART, messages.WRITE, messages.MEND):
+            if subject in (messages.READ, messages.PART, messages.WRITE, messages.MEND, messages.RIGHT):
                 work = self._dispatcher.in_turns(subject, call, work)
             await self._dispatcher.run(subject, subject, work, stream.end)
 
@@ -71,7 +74,11 @@ class Lender:
     ) -> None:
         """Answer an exchange that is not the call of a handler."""
         if subject in (messages.READ, messages.PART):
-            await self._read(exchange, call, may_lease=subject == messages.PART)
+            await self._read(exchange, call, finishes=subject == messages.READ)
+        elif subject == messages.RIGHT and self._hits is not None:
+            exchange.post(packed((await self._hits.right_until_s(call, *unpacked(await _next(exchange))),)))
+        elif subject == messages.HITS and self._hits is not None:
+            await self._hits.share(exchange)
         elif subject == messages.WRITE:
             await self._write(exchange, call)
         elif subject == messages.MEND:
@@ -85,33 +92,20 @@ class Lender:
         else:
             raise not_served(subject)
 
-    async def _read(self, exchange: Exchange, call: Call, *, may_lease: bool) -> None:
+    async def _read(self, exchange: Exchange, call: Call, *, finishes: bool) -> None:
         request = pb.ReadRequest.FromString(await _next(exchange))
         if self._guard is not None:
             await self._guard.check_read(request, call.identity)
         async with self._reads.opened(request) as source:
-            if not isinstance(source, LocalBlock):
-                await self._relay(exchange, request, source)
-                return
-            file, reader = source.file, source.reader
-            if not (may_lease and request.length < reader.length_bytes and reader.may_be_leased):
-                # A few bytes are cheaper to pass on than a descriptor, which needs a second message to give it back.
-                if request.length <= CACHED_BYTES_MAX:
-                    await self._relay(exchange, request, source)
-                else:
-                    _lend(exchange, file.descriptor, file.path, file.disk, source.end, file.checksums)
-                    _, source.sent_bytes = unpacked(await _next(exchange))
-                return
-            _lend(exchange, file.descriptor, file.path, file.disk, reader.length_bytes, file.checksums, is_lease=True)
-            end_lease = reader.lease()
-        # The stream counts as ended, and the block stays locked. Closing a local source does not wait or fail.
-        try:
-            read_count, sent_bytes = unpacked(await _next(exchange))
-            self._reads.count_leased(request, reader.length_bytes, read_count, sent_bytes)
-        finally:
-            end_lease()
+            # A few bytes are cheaper to pass on than a descriptor, which needs a second message to give it back.
+            if isinstance(source, LocalBlock) and request.length > CACHED_BYTES_MAX:
+                file = source.file
+                _lend(exchange, file.descriptor, file.path, file.disk, source.end, file.checksums)
+                (source.sent_bytes,) = unpacked(await _next(exchange))
+            else:
+                await self._relay(exchange, request, source, finishes=finishes)
 
-    async def _relay(self, exchange: Exchange, request: Any, source: Source) -> None:
+    async def _relay(self, exchange: Exchange, request: Any, source: Source, *, finishes: bool) -> None:
         chunk = chunk_bytes(request, self._reads.chunk_bytes_max)
         while response := await source.response(chunk, is_summed=request.wantsChunkChecksums):
             if exchange.is_ended:
@@ -119,7 +113,8 @@ class Lender:
             exchange.post(response)
             del response
             await exchange.until_room()
-        await source.finish()
+        if finishes:
+            await source.finish()
 
     async def _write(self, exchange: Exchange, call: Call) -> None:
         command = pb.WriteRequestCommand.FromString(await _next(exchange))
@@ -153,18 +148,11 @@ class Lender:
 
 
 def _lend(
-    exchange: Exchange,
-    descriptor: int,
-    path: str,
-    disk: Disk,
-    end: int,
-    checksums: Checksums | None = None,
-    *,
-    is_lease: bool = False,
+    exchange: Exchange, descriptor: int, path: str, disk: Disk, end: int, checksums: Checksums | None = None
 ) -> None:
     record = b"" if checksums is None else checksums.record()
     try:
-        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, is_lease, record)), descriptor)
+        exchange.post(packed(LentFile(path, disk.path, disk.is_in_memory, end, record)), descriptor)
     except OSError as error:
         raise failed(error, path) from error
 

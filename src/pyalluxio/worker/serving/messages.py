@@ -1,8 +1,10 @@
 """What a serving process (S) and the main process (M) say in each kind of exchange.
 
-    READ     S: ReadRequest        M: LentFile + descriptor    S: reads, bytes sent
+    READ     S: ReadRequest        M: LentFile + descriptor    S: bytes sent
                                    or ReadResponse …           S may end early
-    PART     a READ of one chunk, whose file M may lend for further reads
+    PART     a READ that does not wait for the commit of its block
+    RIGHT    S: block id, grant    M: until when the caller may read it
+    HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
@@ -23,7 +25,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.server.handlers import Call
 
 READ, PART, WRITE, UPKEEP = "read", "part", "write", "upkeep"
-LOGIN, WHO, MEND = "login", "who", "mend"
+LOGIN, WHO, MEND, RIGHT, HITS = "login", "who", "mend", "right", "hits"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 
@@ -32,7 +34,6 @@ class LentFile(NamedTuple):
 
     directory  of its disk
     end        for a reader, where its bytes end; for a writer, how many bytes are reserved
-    is_lease   the block may serve further readers for a moment; `end` is its length then
     checksums  for a reader, their record; empty if the block has none
     """
 
@@ -40,7 +41,6 @@ class LentFile(NamedTuple):
     directory: str
     is_in_memory: bool
     end: int
-    is_lease: bool = False
     checksums: bytes = b""
 
 

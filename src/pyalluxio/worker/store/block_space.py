@@ -73,6 +73,8 @@ class BlockSpace:
         # Files that the master reports as incomplete; `writers_pins` keeps this up to date.
         self.unfinished_files: Collection[InodeId] = ()
         self._change_logs: list[ChangeLog] = []
+        # Is called when a block begins or ceases to be readable; a partial one is from its first reported pages on.
+        self.on_readable: Callable[[CommittedBlock, bool], None] = lambda block, is_readable: None
         orders = {location: directory.evictable for location, directory in self._directories.items()}
         self.policy = Policy(list(orders.values()), sum(spec.capacity_bytes for spec in specs), is_lru=is_lru)
         table = self._committed
@@ -290,7 +292,9 @@ class BlockSpace:
             self.partial_count += difference
             if block.held_bytes:
                 self._note(block.block_id, is_partial=True)
+                self.on_readable(block, difference > 0)
             return
+        self.on_readable(block, difference > 0)
         self._note(block.block_id)
         count, marks = self._digests[block.location.tier_alias]
         self._digests[block.location.tier_alias] = (count + difference, marks ^ block_mark(block.block_id))

@@ -316,6 +316,8 @@ class BlockStore(BlockSpace):
         """Set how many bytes of a partial block the masters count as cached; return whether that is a change."""
         if block.held_bytes == held_bytes:
             return False
+        if not (block.held_bytes and held_bytes) and self._committed.get(block.block_id) is block:
+            self.on_readable(block, held_bytes > 0)
         block.held_bytes = held_bytes
         self._note(block.block_id, is_partial=True)
         return True

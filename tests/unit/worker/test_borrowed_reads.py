@@ -1,4 +1,4 @@
-"""Blocks that a serving process keeps locked between positioned reads must not be in the way of other calls."""
+"""A serving process answers ReadBlock from the cache by itself, and is not in the way of other calls."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from pyalluxio.errors import NotFound
 from pyalluxio.ids import block_id
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker import metrics as counters
-from pyalluxio.worker.serving import leases
-from tests.support.waiting import until
 from tests.support.worker.harness import WorkerUnderTest, running_worker
 
 A, B = block_id(1, 0), block_id(2, 0)
@@ -30,21 +28,20 @@ async def worker(tmp_path: Path) -> AsyncIterator[WorkerUnderTest]:
         yield running
 
 
-async def test_positioned_reads_share_one_request(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_positioned_reads_need_no_main_process(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Readers at the same time must not get each other's bytes."""
-    monkeypatch.setattr(leases, "LEASE_S", 3600)
-    assert await worker.read_block(A, 1, 10) == DATA[1:11]
     monkeypatch.setattr(worker.blocks, "open_reader", None)
     offsets = range(5, len(DATA), 90_001)
     parts = await asyncio.gather(*(worker.read_block(A, offset, 200_000) for offset in offsets))
     assert parts == [DATA[offset : offset + 200_000] for offset in offsets]
+    worker.metrics.count_hits()
     assert worker.metrics.active_reads == 0
 
 
-async def test_reads_are_counted_when_the_lease_ends(worker: WorkerUnderTest) -> None:
+async def test_reads_are_counted_at_once(worker: WorkerUnderTest) -> None:
     for offset in range(5):
         await worker.read_block(A, offset, 100)
-    await until(lambda: worker.metrics.value(counters.BYTES_READ_REMOTE) == 500)
+    assert worker.metrics.value(counters.BYTES_READ_REMOTE) == 500
     assert worker.metrics.value(counters.BLOCKS_READ_REMOTE) == 5
 
 
@@ -73,18 +70,7 @@ async def test_the_block_can_be_deleted(worker: WorkerUnderTest, call: str, mess
         await worker.read_block(A, 0, 10)
 
 
-async def test_no_lease_begins_while_a_deletion_waits(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those of several processes would overlap, and the block would never be free."""
-    monkeypatch.setattr(leases, "LEASE_S", 3600)
-    reader = await worker.blocks.open_reader(A)
-    assert reader is not None
-    removing = asyncio.create_task(worker.blocks.remove(A, 30))
-    await worker.read_block(A, 0, 10)
-    reader.close()
-    assert await removing
-
-
-async def test_a_block_that_is_too_short_is_not_read_from_a_lease(worker: WorkerUnderTest) -> None:
+async def test_a_block_that_is_too_short_is_not_read(worker: WorkerUnderTest) -> None:
     """After a crash it may have lost its end; the reader that knows its length must get the stored bytes."""
     stored = bytes(len(DATA) + 1)
     (worker.ufs / "file").write_bytes(stored)

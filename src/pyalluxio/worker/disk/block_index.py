@@ -1,0 +1,91 @@
+"""Which blocks may be served, and from which directory: a hash table in memory that a worker's processes share.
+
+The main process changes it in the same step as the store, so a block leaves it before its file is deleted. An entry is
+one aligned word, which readers see whole without a lock:
+
+    | the bits of the block's id that its slot does not imply: 43 | serial number: 11 | is partial: 1 | directory: 8 |
+
+The serial number tells a block from an earlier copy with the same id. A block whose slot is taken uses the same slot
+of the next level. Only pages that are used take memory, and files with neighbouring ids have neighbouring slots. A
+block that finds no place is served by the main process, like a miss.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+from collections.abc import Sequence
+from typing import Final
+
+from pyalluxio import system_calls
+from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX
+from pyalluxio.worker.store import CommittedBlock, Location, PartialBlock
+
+DIRECTORY_MASK: Final = 0xFF
+IS_PARTIAL: Final = 0x100
+LEVELS: Final = 32
+
+_SLOT_BITS: Final = 20
+_SLOTS: Final = 1 << _SLOT_BITS
+_WORDS: Final = LEVELS * _SLOTS
+_SERIAL_SHIFT, _SERIAL_MAX = 9, 2047
+_STRIDE: Final = 648_055  # between the blocks of a file: the golden section of the slots
+_NEVER_USED, _DELETED = 0, -1
+
+
+def shared_memory(name: str, size_bytes: int) -> int:
+    """Return the descriptor of zeroed memory that other processes can map."""
+    descriptor = system_calls.memfd_create(name)
+    os.ftruncate(descriptor, size_bytes)
+    return descriptor
+
+
+class BlockIndex:
+    """The table as any process reads it; the caller keeps the descriptor."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._words = memoryview(mmap.mmap(descriptor, 0)).cast("q")
+
+    def find(self, block_id: int) -> int:
+        """Return the entry of a block, whose id is not negative; 0 if it has none."""
+        file, sequence = block_id >> SEQUENCE_BITS, block_id & SEQUENCE_MAX
+        tag = file >> _SLOT_BITS << SEQUENCE_BITS | sequence
+        for word in self._words[(file + sequence * _STRIDE) % _SLOTS :: _SLOTS]:
+            if word >> _SLOT_BITS == tag or word == _NEVER_USED:
+                return word
+        return 0
+
+
+class WrittenIndex(BlockIndex):
+    """A new table, for the main process."""
+
+    def __init__(self, locations: Sequence[Location]) -> None:
+        self.descriptor = shared_memory("block-index", 8 * _WORDS)
+        super().__init__(self.descriptor)
+        self._directories = {location: number for number, location in enumerate(locations[: DIRECTORY_MASK + 1])}
+        self._serial = 0
+
+    def close(self) -> None:
+        """Close the descriptor; may be repeated."""
+        if self.descriptor >= 0:
+            os.close(self.descriptor)
+            self.descriptor = -1
+
+    def change(self, block: CommittedBlock, is_served: bool) -> None:
+        """Add a block that is not in the table, or remove one."""
+        file, sequence = block.block_id >> SEQUENCE_BITS, block.block_id & SEQUENCE_MAX
+        tag, words = file >> _SLOT_BITS << SEQUENCE_BITS | sequence, self._words
+        if (directory := self._directories.get(block.location)) is None or block.block_id >> 63:
+            return
+        for at in range((file + sequence * _STRIDE) % _SLOTS, _WORDS, _SLOTS):
+            word = words[at]
+            if is_served and word in (_NEVER_USED, _DELETED):
+                self._serial = self._serial % _SERIAL_MAX + 1
+                kind = IS_PARTIAL if type(block) is PartialBlock else 0
+                words[at] = tag << _SLOT_BITS | self._serial << _SERIAL_SHIFT | kind | directory
+                return
+            if word == _NEVER_USED:
+                return
+            if not is_served and word >> _SLOT_BITS == tag:
+                words[at] = _DELETED
+                return

@@ -1,0 +1,181 @@
+"""Opens the files of cached blocks in any process of a worker, without the store.
+
+Rule 1: only a block in the index is opened. If anything is wrong with its file, it counts as not cached here; the main
+        process then reads it, and deals with the damage.
+Rule 2: the event loop never waits for a disk. It opens a file only if the kernel has its path in memory, and sends only
+        bytes that are in the page cache. The kernel cannot say that of a file's attributes, so checksums on a disk are
+        loaded by a thread, and remembered.
+Rule 3: no descriptor outlasts its reply.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import OrderedDict
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from pyalluxio import system_calls
+from pyalluxio.errors import Unavailable
+from pyalluxio.wire.blocks.checksums import PIECE_BYTES, Checksums, stored_checksums
+from pyalluxio.worker.disk import page_file
+from pyalluxio.worker.disk.block_index import DIRECTORY_MASK, IS_PARTIAL, BlockIndex
+from pyalluxio.worker.disk.blocks import PARTIAL_FOLDER, PARTIAL_SUFFIX
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+
+# Of checksums in one process: enough for 128 GB in large blocks, or for 90,000 small ones.
+REMEMBERED_BYTES_MAX = 32 << 20
+# In memory, those of a smaller block are loaded as fast as they are looked up.
+REMEMBERED_FROM_BYTES: Final = 1 << 20
+_ENTRY_BYTES: Final = 340
+
+# Others, such as NFS and FUSE, may ask their server about a file that the kernel has in memory.
+_LOCAL_TYPES: Final = ("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "overlay")
+_READING: Final = os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
+
+
+class NeedsDisk(Exception):
+    """The kernel may have to wait for a disk, so a thread has to do this."""
+
+
+class Folder(NamedTuple):
+    """A storage directory. is_local  its file system answers from the kernel's caches without waiting"""
+
+    disk: Disk
+    is_local: bool
+    is_top_tier: bool
+
+
+def folders_of(blocks: LocalBlocks) -> list[Folder]:
+    """Return the directories in the order of the index."""
+    disks = {location: blocks.disk(location) for location in blocks.store.locations}
+    top = blocks.store.locations[0].tier
+    return [
+        Folder(disk, blocks.files.types.get(location) in _LOCAL_TYPES, location.tier == top)
+        for location, disk in disks.items()
+    ]
+
+
+class CachedBlock(Struct, gc=False):
+    """The open file of a block, or of some of its pages.
+
+    checksums  None for a block that an older worker has stored
+    """
+
+    block_id: int
+    length_bytes: int
+    is_partial: bool
+    folder: Folder
+    path: str
+    descriptor: int
+    checksums: Checksums | None
+
+    def is_warm(self, begin: int, end: int) -> bool:
+        """Return whether the pieces around a range can be read without waiting for the disk."""
+        disk = self.folder.disk
+        if disk.why_given_up or not self.folder.is_local:
+            return disk.is_in_memory and not disk.why_given_up
+        begin, end = begin - begin % PIECE_BYTES, min(end + -end % PIECE_BYTES, self.length_bytes)
+        return system_calls.is_in_page_cache(self.descriptor, begin, end)
+
+
+class CachedBlocks:
+    """The cache as one process sees it."""
+
+    def __init__(self, index: BlockIndex, folders: Sequence[Folder]) -> None:
+        self.index = index
+        self._folders = folders
+        self._remembered: OrderedDict[tuple[int, int], Checksums] = OrderedDict()  # by id and entry of the index
+        self._remembered_bytes = 0
+
+    def open(self, block_id: int, block_bytes: int, begin: int, end: int, entry: int = 0) -> CachedBlock | None:
+        """Return a block if it is whole, or has the pages of a range.
+
+        block_bytes  the length that the reader expects; 0: unknown, which finds no pages
+        entry        of the index, if a thread of its disk calls this
+
+        Raises:   NeedsDisk: use `open_waiting`.
+        """
+        may_wait = entry != 0
+        if not (entry := entry or self.index.find(block_id)):
+            return None
+        folder, is_partial = self._folders[entry & DIRECTORY_MASK], entry & IS_PARTIAL != 0
+        disk = folder.disk
+        if disk.why_given_up:
+            return None
+        path = f"{disk.path}/{PARTIAL_FOLDER}/{block_id}{PARTIAL_SUFFIX}" if is_partial else f"{disk.path}/{block_id}"
+        checksums, may_read = self._remembered.get((block_id, entry)), may_wait or disk.is_in_memory
+        if not may_read and not (folder.is_local and (checksums or is_partial)):
+            raise NeedsDisk
+        descriptor = -1
+        try:
+            descriptor = (
+                system_calls.open_unnoticed(path, _READING, may_wait) if folder.is_local else os.open(path, _READING)
+            )
+            length = os.lseek(descriptor, 0, os.SEEK_END)
+            if is_partial:
+                checksums = page_file.read_slots(descriptor, length, block_id, block_bytes, begin, end, may_read)
+                length = block_bytes if checksums else -1
+            elif checksums is None:
+                checksums = stored_checksums(descriptor, path)
+                if checksums and length >= REMEMBERED_FROM_BYTES and not may_wait:
+                    self._remember(block_id, entry, checksums)
+            if length >= block_bytes >= 0 and (checksums is None or checksums.length_bytes == length):
+                block = CachedBlock(block_id, length, is_partial, folder, path, descriptor, checksums)
+                descriptor = -1
+                return block
+        except OSError:
+            if not may_read:
+                raise NeedsDisk from None
+        finally:
+            if descriptor >= 0:
+                os.close(descriptor)
+        return None
+
+    async def open_waiting(self, block_id: int, block_bytes: int, begin: int, end: int) -> CachedBlock | None:
+        """Like `open`, in a thread of the block's disk if necessary."""
+        try:
+            return self.open(block_id, block_bytes, begin, end)
+        except NeedsDisk:
+            if not (entry := self.index.find(block_id)):
+                return None
+        disk = self._folders[entry & DIRECTORY_MASK].disk
+        try:
+            block = await disk.transfer(self.open, block_id, block_bytes, begin, end, entry, unclaimed=self.close)
+        except Unavailable:  # the disk was given up, and its blocks with it
+            return None
+        if self.index.find(block_id) != entry:
+            self.close(block)
+            return None
+        if block is not None and block.checksums and not block.is_partial:
+            self._remember(block_id, entry, block.checksums)
+        return block
+
+    def close(self, block: CachedBlock | None) -> None:
+        """Close a block that was open across a wait."""
+        if block is None:
+            return
+        disk = block.folder.disk
+        if disk.is_in_memory or (block.folder.is_local and disk.is_usable and self.index.find(block.block_id)):
+            os.close(block.descriptor)
+        else:  # the last close of a deleted file writes to its disk
+            disk.post(os.close, block.descriptor)
+
+    def forget(self, block_id: int) -> None:
+        """Load the checksums of a block again at its next read, since a reader has found a mismatch."""
+        if checksums := self._remembered.pop((block_id, self.index.find(block_id)), None):
+            self._remembered_bytes -= _memory_bytes(checksums)
+
+    def _remember(self, block_id: int, entry: int, checksums: Checksums) -> None:
+        if (block_id, entry) not in self._remembered:
+            self._remembered[block_id, entry] = checksums
+            self._remembered_bytes += _memory_bytes(checksums)
+        while self._remembered_bytes > REMEMBERED_BYTES_MAX:
+            self._remembered_bytes -= _memory_bytes(self._remembered.popitem(last=False)[1])
+
+
+def _memory_bytes(checksums: Checksums) -> int:
+    return _ENTRY_BYTES + 4 * checksums.length_bytes // PIECE_BYTES

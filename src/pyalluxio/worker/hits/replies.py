@@ -1,0 +1,387 @@
+"""The replies to reads, in any process of a worker: those of read links, and cached blocks for gRPC's ReadBlock.
+
+Rule 1: cached bytes go from their file to the link unread, with their stored checksums; the reader verifies them. If
+        they are one frame, and in memory, that takes no task. A path gets its range only then.
+Rule 2: everything else comes from the main process (`rpc/read_stream.py`), which fetches, verifies and mends.
+Rule 3: a reply that has to wait locks its block, so it is finished even if the file is deleted. Pages cannot be locked:
+        a reader that rests on evicted ones is disconnected, since it holds their space.
+Rule 4: in secure mode the main process says until when a user may read a file. A long reply asks again after that.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections import OrderedDict
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from functools import lru_cache, partial
+from typing import Any, Final, Literal, NamedTuple, Protocol
+
+from google.protobuf.message import DecodeError
+
+from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Unavailable
+from pyalluxio.ids import SEQUENCE_BITS
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.blocks import read_frames as frames
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes
+from pyalluxio.wire.blocks.frames import data_and_checksum
+from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
+from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
+from pyalluxio.wire.gen import block_worker_pb2 as pb
+from pyalluxio.wire.server.handlers import Call
+from pyalluxio.wire.server.read_port import ReadLink, Rest
+from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
+from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
+from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.rpc.read_stream import is_copy
+from pyalluxio.worker.rpc.sending import FileRange, Source, check_request
+
+RIGHTS_MAX: Final = 20_000
+# A long reply looks at its reader's right so often.
+RECHECK_S = 1.0
+
+_MISS: Final = frames.refusal(frames.MISS)
+_EMPTY: Final = frames.head(LAST)
+
+# What the first frame for a path has besides its data: marks, status, length of the file, stamp.
+About = tuple[int, bytes, int, int]
+_OF_BLOCK: Final[About] = (0, b"", 0, 0)
+
+
+class MainProcess(Protocol):
+    """What only the main process can do."""
+
+    def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AbstractAsyncContextManager[Source]:
+        """Check a ReadRequest, and give its source. finishes  the caller is going to call its `finish`"""
+
+    async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
+        """Return until when, by `time.monotonic`, a caller may read a block. Raises PermissionDenied, NotFound."""
+
+    async def mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
+        """See `block_io.Mend`."""
+
+
+class _Terms(NamedTuple):
+    """What a hit needs of a ReadRequest.
+
+    block_bytes  a shorter block is not served, because the under storage has all of it; 0: it has no copy
+    is_of_user   not of a server, whose reads count differently
+    is_plain     of a user, and asks for nothing but the bytes
+    """
+
+    block_bytes: int
+    may_cache: bool
+    is_of_user: bool
+    is_plain: bool
+
+
+def _terms_of(request: Any) -> _Terms:
+    options, is_of_user = request.open_ufs_block_options, not (is_copy(request) or request.forUser)
+    may_cache = not (options.no_cache or options.block_in_ufs_tier)
+    is_plain = is_of_user and not (request.promote or request.fetchesWhole)
+    return _Terms(options.block_size if options.ufs_path else 0, may_cache, is_of_user, is_plain)
+
+
+@lru_cache(maxsize=256)
+def _terms_in(subject: bytes) -> _Terms:
+    try:
+        return _terms_of(pb.ReadRequest.FromString(subject))
+    except DecodeError:
+        raise RemoteProtocolError(f"The subject of {len(subject)} bytes is not a ReadRequest.") from None
+
+
+class Replies:
+    """`answer` serves the read links of one process, and `source` its ReadBlock."""
+
+    def __init__(
+        self, cached: CachedBlocks, log: HitLog, leases: LeaseTable, main: MainProcess, *, is_secure: bool
+    ) -> None:
+        self._cached = cached
+        self._log = log
+        self._leases = leases
+        self._main = main
+        self._is_secure = is_secure
+        self._rights: OrderedDict[tuple[Identity, int], float] = OrderedDict()  # until when, by reader and file
+
+    # --- without waiting --------------------------------------------------------------------------------------------
+
+    def answer(
+        self, link: ReadLink, kind: int, flags: int, number: int, offset: int, length: int, subject: bytes
+    ) -> Rest | None:
+        """See `read_port.Answer`."""
+        if kind == frames.PATH:
+            return self._answer_path(link, flags, number, offset, length, subject)
+        block_bytes, may_cache, _, is_plain = _terms_in(subject)
+        is_usual = is_plain and not flags & CHECKED and number >= 0 and offset >= 0 and 0 < length <= DATA_BYTES_MAX
+        if is_usual and (not self._is_secure or self._has_right(link.identity, number)):
+            sent = self._send_at_once(link, number, block_bytes, offset, offset + length, may_cache, _OF_BLOCK)
+            if sent is not False:
+                return sent
+            if flags & CACHED_ONLY and not self._cached.index.find(number):
+                return link.send(_MISS)
+        request = pb.ReadRequest.FromString(subject)
+        request.block_id, request.offset, request.length = number, offset, length
+        return self._answer_block(link, flags, request)
+
+    def _answer_path(self, link: ReadLink, flags: int, stamp: int, begin: int, length: int, path: bytes) -> Rest | None:
+        if length < 0:
+            raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
+        if (file := self._leases.find(path, link.identity, flags)) is None:
+            return link.send(_MISS)
+        file_bytes, block_size = file.length, file.block_size
+        status = b"" if stamp == file.stamp else file.status
+        if begin < 0:
+            begin = max(0, file_bytes + begin)
+        end = min(begin + length, file_bytes)
+        if length and (end - begin == file_bytes or not flags & frames.ONLY_WHOLE):
+            marks = HAS_RANGE | frames.HAS_REPLICAS if file.has_replicas else HAS_RANGE
+            about = marks, status if file.has_replicas or flags & frames.WITH_STATUS else b"", file_bytes, file.stamp
+            if begin >= end:
+                return link.send(frames.head(marks | LAST, 0, 0, (), *about[1:]))
+            index = begin // block_size
+            if end - (start := index * block_size) <= block_size and index < len(file.block_ids):
+                block_id, block_bytes = file.block_ids[index], min(block_size, file_bytes - start)
+                read = block_id, block_bytes, begin - start, end - start, not flags & frames.NO_CACHE
+                if end - begin <= DATA_BYTES_MAX and (sent := self._send_at_once(link, *read, about)) is not False:
+                    return sent
+        return link.send(frames.head(LAST, 0, 0, (), status, file_bytes, file.stamp))
+
+    def _send_at_once(
+        self, link: ReadLink, block_id: int, block_bytes: int, begin: int, end: int, may_cache: bool, about: About
+    ) -> Rest | Literal[False] | None:
+        """Send a cached range as one frame, and return like `answer`; False if it cannot begin now."""
+        try:
+            if (block := self._cached.open(block_id, block_bytes, begin, end)) is None:
+                return False
+        except NeedsDisk:
+            return False
+        descriptor, checksums = block.descriptor, block.checksums
+        try:
+            if not (
+                checksums
+                and end <= block.length_bytes
+                and (block.folder.disk.is_in_memory or block.is_warm(begin, end))
+                and self._log.add((HIT, link.identity.user, block_id, block.length_bytes, begin, end, may_cache))
+            ):
+                return False
+            marks, status, file_bytes, stamp = about
+            first_run_bytes, sums = checksums.of_runs(descriptor, begin, end)
+            head = frames.head(marks | LAST, end - begin, first_run_bytes, sums, status, file_bytes, stamp)
+            if (position := link.send_file(head, descriptor, begin, end)) == end:
+                return None
+            descriptor = -1
+            return self._send_rest(link, block, position, end)
+        finally:
+            if descriptor >= 0:
+                os.close(descriptor)
+
+    # --- cached bytes that have to wait -----------------------------------------------------------------------------
+
+    async def _answer_block(self, link: ReadLink, flags: int, request: Any) -> None:
+        check_request(request)
+        if flags & CHECKED:
+            self._cached.forget(request.block_id)
+        terms, begin, end = _terms_of(request), request.offset, request.offset + request.length
+        block = await self._open(link.call, request, terms)
+        try:
+            if flags & CACHED_ONLY and (block is None or end > block.length_bytes):
+                return link.send(_MISS)
+            if block is not None and _suffices(block, request, terms) and not flags & CHECKED:
+                end = min(end, block.length_bytes)
+                if await self._send_frames(link, block, begin, end, terms.may_cache, request.grant):
+                    return None
+        finally:
+            self._cached.close(block)
+        return await self._send_from_main(link, request)
+
+    async def _open(self, call: Call, request: Any, terms: _Terms) -> CachedBlock | None:
+        """Return the block of a request if it is cached. Raises PermissionDenied."""
+        block_id, begin = request.block_id, request.offset
+        if self._is_secure:
+            try:
+                await self._require_right(call, block_id, request.grant)
+            except NotFound:
+                return None  # the main process has the words for it
+        return await self._cached.open_waiting(block_id, terms.block_bytes, begin, begin + request.length)
+
+    async def _send_frames(
+        self, link: ReadLink, block: CachedBlock, begin: int, end: int, may_cache: bool, grant: bytes
+    ) -> bool:
+        """Send a range of any length; False if the main process has to."""
+        if (checksums := block.checksums) is None or begin >= end:
+            return False
+        if not (number := self._lock(link, block, begin, end, may_cache)):
+            return False
+        position, due_s = begin, self._next_check_s()
+        try:
+            while position < end:
+                if time.monotonic() >= due_s:
+                    due_s = await self._check_again(link.call, block.block_id, grant)
+                stop = _frame_end(position, end, await link.until_memory() if link.is_encrypted else DATA_BYTES_MAX)
+                if block.is_warm(position, stop):
+                    data, runs = b"", checksums.of_runs(block.descriptor, position, stop)
+                else:
+                    stop = _frame_end(position, stop, await link.until_memory())
+                    if (cold := await _from_disk(link, block, position, stop)) is None:
+                        break
+                    data, runs = cold
+                head = frames.head(LAST if stop == end else 0, stop - position, *runs)
+                start, position = position, stop
+                if position == end:
+                    self._log.add((SENT, number, end - begin))
+                if data:
+                    link.send(head, data)
+                    del data, cold
+                elif (reached := link.send_file(head, block.descriptor, start, stop)) < stop:
+                    await _finish_frame(link, block, reached, stop)
+                if position < end:
+                    await link.until_room()
+                    if link.is_stopped:
+                        link.send(_EMPTY)
+                        break
+        finally:
+            if position < end:
+                self._log.add((SENT, number, position - begin))
+            self._log.end(number)
+        return True
+
+    async def _send_rest(self, link: ReadLink, block: CachedBlock, position: int, end: int) -> None:
+        """Finish a frame that is counted already, and close its block."""
+        number = self._lock(link, block, 0, 0, False)
+        try:
+            await _finish_frame(link, block, position, end)
+        finally:
+            self._cached.close(block)
+            self._log.end(number)
+
+    def _lock(self, link: ReadLink, block: CachedBlock, begin: int, end: int, may_cache: bool) -> int:
+        """Apply rule 3, and return the number of the reply in the log."""
+        link.may_rest = lambda: self._cached.index.find(block.block_id) != 0
+        return self._log.begin(link.identity.user, block.block_id, block.length_bytes, begin, end, may_cache)
+
+    # --- other bytes ------------------------------------------------------------------------------------------------
+
+    async def _send_from_main(self, link: ReadLink, request: Any) -> None:
+        """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""
+        link.may_rest = None
+        request.chunk_size, request.wantsChunkChecksums = await link.until_memory(), False
+        left_bytes, finishes, due_s = request.length, _awaits_commit(request), self._next_check_s()
+        last: Bytes = b""
+        async with self._main.opened(link.call, request, finishes=finishes) as source:
+            while response := await source.response(request.chunk_size, is_summed=False):
+                data = data_and_checksum(response)[0]
+                if not (left_bytes := left_bytes - len(data)):
+                    last = data
+                    continue
+                link.send(frames.head_for(data), data)
+                del response, data  # the next one uses their memory
+                await link.until_room()
+                if link.is_stopped:
+                    break
+                await link.until_memory()
+                if time.monotonic() >= due_s:
+                    due_s = await self._check_again(link.call, request.block_id, request.grant)
+            else:
+                if finishes:
+                    await source.finish()
+        link.send(frames.head_for(last, LAST), last)
+
+    @asynccontextmanager
+    async def source(self, call: Call, request: Any) -> AsyncIterator[Source]:
+        """Give the source of a ReadBlock. Its bytes are verified here, since official clients do not."""
+        terms, begin, number = _terms_of(request), request.offset, 0
+        block = await self._open(call, request, terms) if self._cached.index.find(request.block_id) else None
+        try:
+            if block is not None and block.checksums and not block.is_partial and _suffices(block, request, terms):
+                block_id, end = block.block_id, min(begin + request.length, block.length_bytes)
+                if number := self._log.begin(
+                    call.identity.user, block_id, block.length_bytes, begin, end, terms.may_cache
+                ):
+                    mend = partial(self._main.mend, call, block_id)
+                    file = ReadFile(block.folder.disk, block.descriptor, block.path, block.checksums, mend)
+                    cached = FileRange(file, begin, end)
+                    try:
+                        yield cached
+                    finally:
+                        self._log.add((SENT, number, cached.sent_bytes))
+                    return
+        finally:
+            self._cached.close(block)
+            self._log.end(number)
+        async with self._main.opened(call, request) as source:
+            yield source
+
+    # --- rights -----------------------------------------------------------------------------------------------------
+
+    def _has_right(self, identity: Identity, block_id: int) -> bool:
+        return time.monotonic() < self._rights.get((identity, block_id >> SEQUENCE_BITS), 0.0)
+
+    async def _require_right(self, call: Call, block_id: int, grant: bytes) -> None:
+        if not self._has_right(call.identity, block_id):
+            until_s = await self._main.right_until_s(call, block_id, grant)
+            self._rights[call.identity, block_id >> SEQUENCE_BITS] = until_s
+            if len(self._rights) > RIGHTS_MAX:
+                self._rights.popitem(last=False)
+
+    def _next_check_s(self) -> float:
+        return time.monotonic() + RECHECK_S if self._is_secure else math.inf
+
+    async def _check_again(self, call: Call, block_id: int, grant: bytes) -> float:
+        """Return when a long reply has to call this again. Raises PermissionDenied."""
+        with suppress(NotFound):
+            await self._require_right(call, block_id, grant)
+            return self._next_check_s()
+        return math.inf  # the reader of a deleted file finishes its block
+
+
+def _suffices(block: CachedBlock, request: Any, terms: _Terms) -> bool:
+    """Return whether a request asks for no more than the bytes that a block has."""
+    is_moved = request.promote and not block.folder.is_top_tier
+    return terms.is_of_user and not is_moved and not (block.is_partial and request.fetchesWhole)
+
+
+def _awaits_commit(request: Any) -> bool:
+    """Return whether a reply ends only when the block that it has fetched is cached; not for small reads of buckets."""
+    options = request.open_ufs_block_options
+    scheme, has_scheme, _ = options.ufs_path.partition("://")
+    is_bucket = has_scheme and scheme not in ("file", "hdfs")
+    return bool(request.length > SMALL_BLOCK_BYTES_MAX or (request.length >= options.block_size and not is_bucket))
+
+
+def _frame_end(position: int, end: int, bytes_max: int) -> int:
+    """Return where the next frame ends: if another follows, at the end of a span, which has a stored checksum."""
+    return end if end - position <= bytes_max else position - position % SPAN_BYTES + bytes_max
+
+
+async def _finish_frame(link: ReadLink, block: CachedBlock, position: int, end: int) -> None:
+    """Send the rest of a frame of which the socket has taken a part."""
+    while position < end:
+        await link.until_room()
+        if block.is_warm(position, end):
+            position = link.send_file(b"", block.descriptor, position, end)
+        elif cold := await _from_disk(link, block, position, end):
+            return link.send(b"", cold[0])
+    return None
+
+
+async def _from_disk(
+    link: ReadLink, block: CachedBlock, begin: int, end: int
+) -> tuple[bytes, tuple[int, list[int]]] | None:
+    """Return a range and `of_runs` for it, from a thread of its disk.
+
+    If that fails, the link is dropped. Its client then asks with CHECKED, and the main process looks for another copy.
+    """
+
+    def read() -> tuple[bytes, tuple[int, list[int]]]:
+        assert block.checksums is not None, "others are sent by the main process"
+        return os.pread(block.descriptor, end - begin, begin), block.checksums.of_runs(block.descriptor, begin, end)
+
+    with suppress(OSError, Unavailable):
+        data, runs = await block.folder.disk.transfer(read)
+        if len(data) == end - begin:
+            return data, runs
+    link.drop(f"{block.path} cannot be read")
+    return None

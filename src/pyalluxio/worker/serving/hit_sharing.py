@@ -1,0 +1,145 @@
+"""What lets each process of a worker answer hits: the index of blocks, a log for its hits, and a share of the links.
+
+    main process      the directories, with the descriptor of the index; then the descriptor of a log
+    serving process   an empty message for each read link that it is ready to take
+    main process      the descriptor of a link
+
+Links go to the processes in turn. One that is stuck, or stops, asks for no more, and is passed over.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, asynccontextmanager, suppress
+from typing import Any
+
+from pyalluxio.errors import Unavailable
+from pyalluxio.ids import BlockId
+from pyalluxio.wire.auth.sasl import ANONYMOUS
+from pyalluxio.wire.server.handlers import Call
+from pyalluxio.wire.server.read_port import ReadPort
+from pyalluxio.wire.server.server import Server
+from pyalluxio.worker.access.guard import Guard
+from pyalluxio.worker.disk.block_index import BlockIndex
+from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.hits.cached_blocks import CachedBlocks, Folder, folders_of
+from pyalluxio.worker.hits.hit_log import HitCounter, HitLog
+from pyalluxio.worker.hits.replies import MainProcess, Replies
+from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.rpc.read_stream import ReadStreams
+from pyalluxio.worker.rpc.sending import Source
+from pyalluxio.worker.serving import messages
+from pyalluxio.worker.serving.link import Exchange, Link
+from pyalluxio.worker.serving.messages import opening, packed, unpacked
+
+# So many links may be on their way to one process.
+LINKS_AHEAD = 16
+
+
+class SharedHits:
+    """The main process's side, and the `MainProcess` of its own replies. Run its `counter`, and close it."""
+
+    def __init__(
+        self, blocks: LocalBlocks, reads: ReadStreams, metrics: WorkerMetrics, leases: LeaseTable, guard: Guard | None
+    ) -> None:
+        self.counter = HitCounter(blocks, reads, metrics)
+        self._blocks = blocks
+        self._reads = reads
+        self._guard = guard
+        self._folders = folders_of(blocks)
+        self._on_close = ExitStack()
+        log = HitLog(self._on_close.enter_context(self.counter.new_log()))
+        cached = CachedBlocks(blocks.index, self._folders)
+        self.replies = Replies(cached, log, leases, self, is_secure=guard is not None)
+        self._turns: deque[Exchange | None] = deque([None])  # None: this process
+        self._wanted_links: dict[Exchange, int] = {}
+
+    def close(self) -> None:
+        self._on_close.close()
+
+    def serve_links(self, server: Server) -> None:
+        """Have the direct port of the main process's server take read links, if there is one."""
+        if server.direct is not None and (port := server.serve_reads(self.replies.answer)) is not None:
+            server.direct.pass_read_links(lambda descriptor: self._hand_out(port, descriptor))
+
+    def _hand_out(self, own: ReadPort, descriptor: int) -> None:
+        self._turns.rotate()
+        while (exchange := self._turns[0]) is not None and not self._wanted_links[exchange]:
+            self._turns.rotate()
+        if exchange is None:
+            own.adopt(descriptor)
+            return
+        with suppress(OSError):  # no descriptor is free, and the client uses gRPC
+            exchange.post(b"", descriptor)
+            self._wanted_links[exchange] -= 1
+        os.close(descriptor)
+
+    async def share(self, exchange: Exchange) -> None:
+        """Answer a serving process until it ends."""
+        folders = [(each.disk.path, each.disk.is_in_memory, *each[1:]) for each in self._folders]
+        with self.counter.new_log() as descriptor:
+            exchange.post(packed((folders, self._guard is not None)), self._blocks.index.descriptor)
+            exchange.post(b"", descriptor)
+            self._turns.append(exchange)
+            self._wanted_links[exchange] = 0
+            try:
+                while await exchange.receive() is not None:
+                    self._wanted_links[exchange] += 1
+            finally:
+                self._turns.remove(exchange)
+                del self._wanted_links[exchange]
+
+    @asynccontextmanager
+    async def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AsyncIterator[Source]:
+        if self._guard is not None:
+            await self._guard.check_read(request, call.identity)
+        async with self._reads.opened(request) as source:
+            yield source
+
+    async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
+        assert self._guard is not None, "only secure mode has rights"
+        return await self._guard.reader_until_s(block_id, call.identity, grant)
+
+    async def mend(self, call: Call, block_id: int, begin: int, end: int) -> None:
+        await self._reads.mend(BlockId(block_id), begin, end)
+
+
+class BorrowedHits:
+    """The serving process's side."""
+
+    def __init__(self, link: Link) -> None:
+        self._exchange = link.begin(opening(messages.HITS, Call(ANONYMOUS)))
+
+    async def replies(self, leases: LeaseTable, main: MainProcess, disks: dict[str, Disk]) -> Replies:
+        """Return the replies of this process, and add the worker's directories to `disks`. Raises Unavailable."""
+        (payload, of_index), (_, of_log) = await self._next(), await self._next()
+        if min(of_index, of_log) < 0:
+            raise Unavailable("This worker has too many open files; raise `ulimit -n`.")
+        index, log = BlockIndex(of_index), HitLog(of_log)
+        os.close(of_index)
+        os.close(of_log)
+        described, is_secure = unpacked(payload)
+        folders = [
+            Folder(disks.setdefault(path, Disk(path, is_in_memory=is_in_memory)), *rest)
+            for path, is_in_memory, *rest in described
+        ]
+        return Replies(CachedBlocks(index, folders), log, leases, main, is_secure=is_secure)
+
+    async def take_links(self, port: ReadPort) -> None:
+        """Serve the links that the main process passes on. Raises Unavailable when that has ended."""
+        for _ in range(LINKS_AHEAD):
+            self._exchange.post(b"")
+        while True:
+            if (descriptor := (await self._next())[1]) >= 0:
+                port.adopt(descriptor)
+            if not port.is_stopping:
+                self._exchange.post(b"")
+
+    async def _next(self) -> tuple[bytes, int]:
+        message = await self._exchange.receive()
+        assert message is not None and message.descriptor is not None, "the exchange only ends with the link"
+        return message.payload, message.descriptor
