@@ -38,9 +38,12 @@ BLOCK_BYTES_MAX = 16 << 30
 class Fetches(FetchTable):
     """The fetches of one worker."""
 
-    def is_in_memory(self, block_id: BlockId) -> bool:
-        """Return whether a block waits in memory for a reader, or is on its way there."""
-        return isinstance(self.running.get(block_id), MemoryFetch)
+    def use_up(self, block_id: BlockId, begin: int, end: int) -> bool:
+        """Record a range that was sent from the cache; return whether a hint has counted that use already."""
+        if not isinstance(fetch := self.running.get(block_id), MemoryFetch) or fetch.sent is None:
+            return False
+        fetch.note_sent(begin, end)
+        return True
 
     def has_page_fetch(self, block_id: BlockId) -> bool:
         return isinstance(self.running.get(block_id), PageFetch)

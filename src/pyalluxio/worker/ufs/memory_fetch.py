@@ -110,6 +110,15 @@ class MemoryFetch:
         finally:
             self.leave()
 
+    def note_sent(self, begin: int, end: int) -> None:
+        """Record a range that a reader has had, from here or from the cache (rule 3)."""
+        if self.sent is not None:
+            self.sent.add(begin, end)
+            if self.content is not None and self.sent.total_bytes >= len(self.content):
+                self.sent = None
+                if not self._user_count:
+                    self.drop()
+
     def keep(self) -> asyncio.Task[None]:
         """Begin to cache the content, unless that is under way."""
         assert self.content is not None
@@ -198,8 +207,5 @@ class HeldRange:
             await asyncio.wait((self._fetch.keeping,))
 
     async def close(self) -> None:
-        if (sent := self._fetch.sent) is not None:
-            sent.add(self._begin, self._begin + self.miss_bytes)
-            if sent.total_bytes >= len(self._content):
-                self._fetch.sent = None
+        self._fetch.note_sent(self._begin, self._begin + self.miss_bytes)
         self._fetch.leave()
