@@ -65,7 +65,7 @@ class ReadLink:
         self._socket = connection
         self._send_flags = getattr(socket, "MSG_NOSIGNAL", 0)
         self._loop = asyncio.get_running_loop()
-        self._on_loop = SocketWaits(self._loop, connection.fileno())
+        self._on_loop = SocketWaits(self._loop, connection)
         self._head = memoryview(bytearray(HEAD.size))
         self._poll = select.poll()
         self._poll.register(connection, select.POLLIN)
@@ -154,7 +154,7 @@ class ReadLink:
     def close(self) -> None:
         """Close a link that no other thread uses."""
         self.idle = None
-        self._on_loop.end(self._socket.close)
+        self._on_loop.close()
 
     __del__ = close
 
@@ -171,7 +171,8 @@ class ReadLink:
             raise self._failed("it is not the port of a worker")
         if context is not None:
             tls = context.wrap_socket(self._socket, server_hostname=server_name, do_handshake_on_connect=False)
-            self._socket, self._tls, self._send_flags = tls, tls, 0
+            self._socket = self._on_loop.connection = self._tls = tls
+            self._send_flags = 0
             while True:
                 try:
                     tls.do_handshake()

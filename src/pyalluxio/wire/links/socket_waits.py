@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-from collections.abc import Callable
+import socket
 from contextlib import suppress
 
 
@@ -21,9 +21,10 @@ class SocketWaits:
     _timer: asyncio.TimerHandle | None = None
     _deadline_s = _timer_at_s = math.inf
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, descriptor: int) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, connection: socket.socket) -> None:
+        self.connection = connection  # so the garbage collector does not close it while the loop watches it
         self._loop = loop
-        self._descriptor = descriptor
+        self._descriptor = connection.fileno()
         self._process_id = os.getpid()
 
     def readable(self, timeout_s: float) -> asyncio.Future[bool]:
@@ -50,16 +51,16 @@ class SocketWaits:
         with suppress(RuntimeError):  # it is closed
             self._loop.call_soon_threadsafe(self._stop_unless_awaited)
 
-    def end(self, close: Callable[[], None]) -> None:
-        """Call `close` as soon as the loop has forgotten the descriptor, whose number is used again; any thread."""
+    def close(self) -> None:
+        """Close the socket once the loop has forgotten its descriptor, whose number is used again; any thread."""
         if self.is_watching and self._process_id == os.getpid() and not self._loop.is_closed():
             if asyncio._get_running_loop() is not self._loop:
                 with suppress(RuntimeError):
-                    self._loop.call_soon_threadsafe(self.end, close)
+                    self._loop.call_soon_threadsafe(self.close)
                     return
             self._ready = None
             self._stop_unless_awaited()
-        close()
+        self.connection.close()
 
     def _wake(self) -> None:
         if self._ready is not None and not self._ready.done():
