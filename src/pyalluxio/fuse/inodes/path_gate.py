@@ -50,16 +50,8 @@ class PathGate:
                     self._moving.remove(node)
                 self._wake()
 
-    async def _enter(self, nodes: tuple[Node, ...]) -> None:
-        while self._moving and any(above in self._moving for node in nodes for above in node.upwards()):
-            await self._changed.wait()
-        self._used += nodes
-
-    def _leave(self, nodes: tuple[Node, ...]) -> None:
-        for node in nodes:
-            self._used.remove(node)
-        if self._moving:
-            self._wake()
+    def _is_moving(self, nodes: tuple[Node, ...]) -> bool:
+        return any(above in self._moving for node in nodes for above in node.upwards())
 
     def _wake(self) -> None:
         self._changed.set()
@@ -75,7 +67,14 @@ class _Use:
         self._gate, self._nodes = gate, nodes
 
     async def __aenter__(self) -> None:
-        await self._gate._enter(self._nodes)
+        gate, nodes = self._gate, self._nodes
+        while gate._moving and gate._is_moving(nodes):
+            await gate._changed.wait()
+        gate._used += nodes
 
     async def __aexit__(self, *_: object) -> None:
-        self._gate._leave(self._nodes)
+        gate = self._gate
+        for node in self._nodes:
+            gate._used.remove(node)
+        if gate._moving:
+            gate._wake()

@@ -1,4 +1,7 @@
-"""The connection to the kernel: reads requests from /dev/fuse on the event loop, and runs each as a task.
+"""The connection to the kernel: reads requests from /dev/fuse on the event loop, and answers them there.
+
+Each running request has a task to itself, so one that waits for a server delays no other. A task that has answered
+waits for the next request, which is cheaper than starting one.
 
 The kernel lets a program wait for a request until it is answered, even after SIGKILL. It reports every signal as an
 interrupt, harmless ones too. So a request gets EINTR only if its caller is being killed. If /proc does not show the
@@ -29,7 +32,7 @@ from typing import NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.fuse.kernel import callers, protocol
-from pyalluxio.fuse.kernel.protocol import WITHOUT_REPLY, Feature, Op, Request
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, OUT_HEADER, WITHOUT_REPLY, Feature, Op, Request
 from pyalluxio.fuse.kernel.refusals import errno_of
 from pyalluxio.fuse.kernel.shared_memory import REQUESTS_MAX, SharedMemory, Taken
 
@@ -38,6 +41,7 @@ log = logging.getLogger(__name__)
 # Read-ahead and releases. Every other request has a thread waiting for it, which bounds their number.
 BACKGROUND_REQUESTS_MAX = 64
 RECEIVED_AT_ONCE = 32
+IDLE_TASKS_MAX = 64
 KILLED_CHECK_S = 0.2
 # A change gets so long to finish after a fatal signal.
 KILLED_WRITER_WAIT_S = 1.0
@@ -55,11 +59,14 @@ _CANCELLABLE = frozenset(
     | {Op.GETXATTR, Op.LISTXATTR, Op.SETLKW}
 )
 _CHANGING = _CHANGING_NAMES | _AFTER_UNFINISHED
+_KNOWN = frozenset(Op)
+_WITHOUT_SLOT = WITHOUT_REPLY | {Op.INIT}
 # A request that so many further processes have not answered may be what ends them.
 ATTEMPTS_MAX = 10
 
 Handler = Callable[[Request], Awaitable[bytes]]
-Answering = asyncio.Task[tuple[int, bytes]]  # its result is the errno, or 0 and the reply
+# If its request is interrupted, it ends with that: its result is the errno, or 0 and the reply.
+Answering = asyncio.Task[tuple[int, bytes]]
 
 
 class Reply(NamedTuple):
@@ -101,6 +108,7 @@ class Connection:
         self._loop = asyncio.get_running_loop()
         self._buffer = memory.inbox
         self._running: dict[int, tuple[Request, Answering]] = {}
+        self._idle: list[tuple[Answering, asyncio.Future[tuple[Handler, Request]]]] = []
         self._answered_early: set[int] = set()  # of the running requests
         self.started: asyncio.Future[None] = self._loop.create_future()
         if memory.kernel_minor:
@@ -137,7 +145,7 @@ class Connection:
                 self._memory.drop(request.id)
             elif attempts > ATTEMPTS_MAX or not is_whole:
                 log.error("Operation %d of process %d fails: the mount's process has ended.", request.op, request.pid)
-                self._reply(request, errno.EIO)
+                self._fail(request, errno.EIO)
                 continue
             self._begin(request)
             if was_interrupted:
@@ -177,30 +185,37 @@ class Connection:
                 log.error("Cannot read requests from the kernel: %s", error)
             self._stop_receiving()
             return
-        header = protocol.IN_HEADER
-        if length < header.size:  # the rest of the buffer has an earlier request
-            log.warning("A request of %d bytes is ignored: its header needs %d.", length, header.size)
+        if length < IN_HEADER.size:  # the rest of the buffer has an earlier request
+            log.warning("A request of %d bytes is ignored: its header needs %d.", length, IN_HEADER.size)
             return
-        stated_length, *fields = header.unpack_from(self._buffer)
-        request = Request._make((*fields, bytes(self._buffer[header.size : length])))
+        stated_length, op, request_id, node_id, uid, gid, pid = IN_HEADER.unpack_from(self._buffer)
+        if op not in _KNOWN:  # the kernel has its own fallback. It asks again only for IOCTL, as in each isatty(3)
+            self._send(request_id, -errno.ENOSYS)
+            self._memory.clear_inbox()
+            return
+        request = Request(op, request_id, node_id, uid, gid, pid, self._buffer[IN_HEADER.size : length].tobytes())
         if stated_length != length:
             self._refuse_malformed(request)
-        elif request.op in WITHOUT_REPLY or request.op == Op.INIT or self._memory.keep(request.id, length):
+        elif op in _WITHOUT_SLOT or self._memory.keep(request_id, length):
             self._memory.clear_inbox()
             self._begin(request)
         else:
             log.warning("A request fails, since %d others are not answered yet.", REQUESTS_MAX)
-            self._reply(request, errno.ENOMEM)
+            self._fail(request, errno.ENOMEM)
             self._memory.clear_inbox()
 
     def _begin(self, request: Request) -> None:
-        if (handler := self._operations.handler(request)) is not None:
-            self._running[request.id] = request, self._loop.create_task(self._answer(handler, request))
-        else:
+        if (handler := self._operations.handler(request)) is None:
             try:
                 self._handle_here(request)
             except struct.error:
                 self._refuse_malformed(request)
+        elif self._idle:
+            task, next_work = self._idle.pop()
+            next_work.set_result((handler, request))
+            self._running[request.id] = request, task
+        else:
+            self._running[request.id] = request, self._loop.create_task(self._serve(handler, request))
 
     def _refuse_malformed(self, request: Request) -> None:
         _log_malformed(request)
@@ -211,39 +226,53 @@ class Connection:
         if not self.ended.is_set():
             self._loop.remove_reader(self._descriptor)
             self.ended.set()
+        while self._idle:
+            self._idle.pop()[0].cancel()
 
-    async def _answer(self, handler: Handler, request: Request) -> tuple[int, bytes]:
-        result, number = b"", errno.EINTR
-        try:
-            if self._answered_early and request.op in _AFTER_UNFINISHED and (earlier := self._unfinished(request)):
-                await asyncio.wait(earlier)
-            result, number = await handler(request), 0
-        except (AlluxioError, OSError) as error:
-            number = errno_of(error)
+    async def _serve(self, handler: Handler, request: Request) -> tuple[int, bytes]:
+        """Answer a request, and those that `_begin` hands over afterwards."""
+        while True:
+            result, number = b"", errno.EINTR
+            try:
+                if self._answered_early and request.op in _AFTER_UNFINISHED and (earlier := self._unfinished(request)):
+                    await asyncio.wait(earlier)
+                result, number = await handler(request), 0
+            except Exception as error:
+                number = self._errno_for(request, error)
+            finally:
+                _, task = self._running.pop(request.id)
+                if was_interrupted := request.id in self._answered_early:
+                    self._answered_early.remove(request.id)
+                else:
+                    self._save(request, number, result)
+                    self._send(request.id, -number, result)
+            if was_interrupted or task.cancelling() or len(self._idle) >= IDLE_TASKS_MAX or self.ended.is_set():
+                return number, result
+            del request, result  # each may have a megabyte
+            next_work = self._loop.create_future()
+            self._idle.append((task, next_work))
+            handler, request = await next_work
+
+    def _errno_for(self, request: Request, error: Exception) -> int:
+        """Log why a request has failed, and return what its program gets."""
+        if isinstance(error, (AlluxioError, OSError)):
             self._operations.report(request, error)
-        except struct.error:
+            return errno_of(error)
+        if isinstance(error, struct.error):
             _log_malformed(request)
-            number = errno.EINVAL
-        except Exception:
-            # Ending the process would discard the open files of every other program.
-            log.exception("%s failed", Op(request.op).name)
-            number = errno.EIO
-        finally:
-            del self._running[request.id]
-            if request.id in self._answered_early:
-                self._answered_early.remove(request.id)
-            else:
-                self._reply(request, number, result)
-        return number, result
+            return errno.EINVAL
+        # Ending the process would discard the open files of every other program.
+        log.error("%s failed", Op(request.op).name, exc_info=error)
+        return errno.EIO
 
     def _unfinished(self, request: Request) -> list[Answering]:
         """Return the running requests for the same file that were answered early."""
         running = (self._running[request_id] for request_id in self._answered_early)
         return [task for other, task in running if other.node_id == request.node_id and other.op in _AFTER_UNFINISHED]
 
-    def _reply(self, request: Request, number: int, result: bytes = b"") -> None:
-        self._save(request, number, result)
-        self._send(request.id, -number, result)
+    def _fail(self, request: Request, number: int) -> None:
+        self._save(request, number)
+        self._send(request.id, -number)
 
     def _save(self, request: Request, number: int = 0, result: bytes = b"") -> None:
         try:
@@ -256,7 +285,7 @@ class Connection:
     def _send(self, request_id: int, error: int, result: bytes = b"") -> None:
         if self._descriptor < 0:
             return
-        header = protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(result), error, request_id)
+        header = OUT_HEADER.pack(OUT_HEADER.size + len(result), error, request_id)
         try:
             os.writev(self._descriptor, [header, result])
         except OSError as failure:
@@ -279,7 +308,7 @@ class Connection:
                 self._end_if_killed(*protocol.NUMBER.unpack_from(body))
             case Op.INIT if not self.started.done():
                 self._negotiate(request)
-            case _:  # the kernel uses its own fallback, and asks again only for IOCTL
+            case _:
                 self._send(request.id, -errno.ENOSYS)
 
     def _end_if_killed(self, request_id: int, waited_s: float = 0.0) -> None:
@@ -311,7 +340,7 @@ class Connection:
         elif not (self._operations.withdraw_write(request) if request.op == Op.WRITE else request.op in _REPEATABLE):
             return False
         self._answered_early.add(request.id)
-        self._reply(request, errno.EINTR)
+        self._fail(request, errno.EINTR)
         return True
 
     def _negotiate(self, request: Request) -> None:

@@ -182,13 +182,12 @@ def directory_entry_bytes(name: bytes) -> int:
 
 
 def _packed(stat: Stat) -> bytes:
-    accessed, modified = divmod(stat.accessed_ns, NS), divmod(stat.modified_ns, NS)
-    changed = divmod(stat.changed_ns, NS)
+    inode, size_bytes, mode, links, uid, gid, accessed_ns, modified_ns, changed_ns, io_bytes = stat
     return _ATTRIBUTES.pack(
-        *(stat.inode, stat.size_bytes, (stat.size_bytes + 511) // 512),
-        *(accessed[0], modified[0], changed[0], accessed[1], modified[1], changed[1]),
-        *(stat.mode, stat.links, stat.uid, stat.gid, stat.io_bytes),
-    )
+        inode, size_bytes, (size_bytes + 511) // 512,
+        accessed_ns // NS, modified_ns // NS, changed_ns // NS, accessed_ns % NS, modified_ns % NS, changed_ns % NS,
+        mode, links, uid, gid, io_bytes,
+    )  # fmt: skip
 
 
 def _split(seconds: float) -> tuple[int, int]:

@@ -49,6 +49,7 @@ IDS_PER_PROCESS = 1 << 40
 _READING = frozenset(
     {Op.LOOKUP, Op.GETATTR, Op.READLINK, Op.READ, Op.STATFS, Op.GETXATTR, Op.LISTXATTR, Op.ACCESS, Op.READDIRPLUS}
 )
+_WITHOUT_HANDLE_CHANGES = _READING - {Op.READDIRPLUS}  # if they succeed
 _WRITING = frozenset({Op.WRITE, Op.FALLOCATE})
 _NEEDING_CHANGES = _WRITING | {Op.FSYNC, Op.FLUSH}
 _OF_ATTRIBUTES = frozenset({Op.SETATTR, Op.SETXATTR, Op.REMOVEXATTR})
@@ -146,7 +147,9 @@ class Continuation:
     def save(self, request: Request, number: int, result: bytes) -> None:
         """Log what has changed, before a request gets this errno or result. Raises OSError."""
         op, unsaved = request.op, self._nodes.unsaved
-        if op == Op.READ and not number and not unsaved:
+        if op in _WITHOUT_HANDLE_CHANGES and not number:
+            if unsaved:
+                self._log(_Record())
             return
         if op in _OF_ATTRIBUTES and request.node_id in self._tree.copies.kept:
             unsaved.add(self._nodes[request.node_id])
