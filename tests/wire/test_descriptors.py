@@ -88,6 +88,7 @@ ADDITIONS = {
         "refusedBytes": 10003,
         "checksums": 10004,
     },
+    "alluxio.grpc.metric.ClientMetrics": {"pageCache": 10001},
     "alluxio.grpc.metric.GetMetricsPOptions": {"cacheUse": 10001},
     "alluxio.grpc.metric.GetMetricsPResponse": {"cacheUse": 10001},
     "alluxio.grpc.block.GetWorkerIdPRequest": {"keptId": 10001},

@@ -1,6 +1,7 @@
 """Bytes that a client reads and writes directly in a local worker's files: the worker cannot count them.
 
-The client reports them to the leader as differences, under the names that 2.9's clients use.
+The client reports them to the leader as differences, under the names that 2.9's clients use. A mount adds the
+opens that the page cache has served, which no server sees.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pyalluxio.errors import AlluxioError
-from pyalluxio.obs.read_counts import COUNTED_BY_WORKER
+from pyalluxio.obs.read_counts import COUNTED_BY_WORKER, PAGE_CACHE_ROWS_MAX, Kind, ReadCounts
 from pyalluxio.wire.gen import metric_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import Metric, MetricType
 from pyalluxio.wire.methods import method
@@ -25,6 +26,7 @@ log = logging.getLogger(__name__)
 METRICS = "alluxio.grpc.metric.MetricsMasterClientService"
 # Neither a program that ends nor the next report waits longer for these counters.
 REPORT_TIMEOUT_S = 2.0
+_PAGE_CACHE_OPENS = "PageCacheOpens"
 
 
 class MovedBytes:
@@ -36,6 +38,7 @@ class MovedBytes:
         self._interval_s = configuration.duration_ms("alluxio.user.metrics.heartbeat.interval") / 1000
         self._source = configuration.text_or_none("alluxio.user.app.id") or "python"
         self._unreported: Counter[str] = Counter()
+        self._page_cache = ReadCounts()
         self._reporting: asyncio.Task[None] | None = None
 
     def read(self, count: int, *, is_counted_by_worker: bool = False) -> None:
@@ -45,6 +48,12 @@ class MovedBytes:
     def written(self, count: int) -> None:
         """Count bytes that were written."""
         self._add("BytesWrittenLocal", count)
+
+    def served_by_page_cache(self, file_id: int, count: int) -> None:
+        """Count an open of a mounted file that needed no bytes from the cluster, and the bytes that this has saved."""
+        if self._is_on:
+            self._page_cache.add("", Kind.HIT, file_id, count)
+            self._add(_PAGE_CACHE_OPENS, 1)
 
     def hedged(self, *, has_won: bool) -> None:
         """Count a hedge that was sent, or one that has won."""
@@ -76,11 +85,19 @@ class MovedBytes:
         counters = [
             Metric(instance="Client", source=self._source, name=name, value=count, metricType=MetricType.COUNTER)
             for name, count in counts.items()
+            if name != _PAGE_CACHE_OPENS
         ]
         for counter in counters:
             if counter.name == COUNTED_BY_WORKER:
                 counter.name, counter.tags[COUNTED_BY_WORKER] = "BytesReadLocal", "true"
-        options = pb.MetricsHeartbeatPOptions(clientMetrics=[pb.ClientMetrics(source=self._source, metrics=counters)])
+        report = pb.ClientMetrics(source=self._source, metrics=counters)
+        page_cache, self._page_cache = self._page_cache, ReadCounts()
+        page_cache.thin(PAGE_CACHE_ROWS_MAX)
+        for _, _, files in page_cache:
+            report.pageCache.opens = counts[_PAGE_CACHE_OPENS]
+            report.pageCache.fileIds.extend(files)
+            report.pageCache.counts.extend(files.values())
+        options = pb.MetricsHeartbeatPOptions(clientMetrics=[report])
         try:
             async with asyncio.timeout(REPORT_TIMEOUT_S):
                 await self._master.call(
@@ -88,5 +105,6 @@ class MovedBytes:
                 )
         except (AlluxioError, TimeoutError) as error:
             log.debug("Cannot report the bytes read and written here to the leader; trying again later: %s", error)
+            self._page_cache.add_all(page_cache)
             return
         self._unreported -= counts

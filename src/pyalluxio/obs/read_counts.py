@@ -17,6 +17,7 @@ USERS_MAX = 200
 NAME_CHARS_MAX = 128
 # With more counts than the first number, they are thinned to the second; that takes about 2 ms.
 ROWS_MAX, ROWS_AFTER_THINNING = 4096, 1024
+PAGE_CACHE_ROWS_MAX = 100  # to which a mount thins its report
 
 # The tag of a client's `BytesReadLocal` whose bytes it has also reported to their workers, block by block.
 COUNTED_BY_WORKER = "CountedByWorker"

@@ -51,6 +51,11 @@ def content(figures: cache_use_pb2.CacheUse) -> dict[str, Any]:
             for point in figures.curve
         ],
         **({"shares": quotas.content(figures.shares)} if figures.HasField("shares") else {}),
+        **(
+            {"pageCache": {"opens": figures.pageCacheOpens, "hitBytes": figures.pageCacheBytes}}
+            if figures.pageCacheOpens
+            else {}
+        ),
     }
 
 

@@ -263,6 +263,8 @@ class CacheUse:
             total=_row(None, reads.total, used.total()),
             curve=[pb.CurvePoint(sizeFactor=factor, hitRate=rate) for factor, rate in reads.curve().items()],
             shares=self.shares_of(context, shows_paths, shown_user),
+            pageCacheOpens=min(reads.page_cache_opens, _INT64_MAX),
+            pageCacheBytes=min(reads.page_cache_bytes, _INT64_MAX),
         )
 
         def rows(

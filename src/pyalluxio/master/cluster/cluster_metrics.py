@@ -80,6 +80,7 @@ class ClusterMetrics:
         self.take(reported.metrics, reported.source)
         if count := _sum((each for each in reported.metrics if COUNTED_BY_WORKER not in each.tags), "BytesReadLocal"):
             self.reads.take_client_sum(user, count)
+        self.reads.take_page_cache_hits(user, reported.pageCache)
 
     def _add(self, name: str, metric: Any) -> None:
         if name.endswith("."):

@@ -7,17 +7,28 @@ Official and older clients do not report to a worker how much they read in its b
 leader, and workers report which blocks each user has opened. The sum is divided in proportion to those blocks.
 
 Official and older workers report only their sums, which belong to no folder and no user.
+
+Mounts report by file what the page cache of their host has served. These hits belong to no worker.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping
+from itertools import islice
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Struct
 
-from pyalluxio.obs.read_counts import NAME_CHARS_MAX, OTHER_USER, SIZE_FACTORS, USERS_MAX, Kind, ReadCounts
+from pyalluxio.obs.read_counts import (
+    NAME_CHARS_MAX,
+    OTHER_USER,
+    PAGE_CACHE_ROWS_MAX,
+    SIZE_FACTORS,
+    USERS_MAX,
+    Kind,
+    ReadCounts,
+)
 
 K = TypeVar("K", bound=Hashable)
 
@@ -153,6 +164,7 @@ class ClusterReads:
     def clear(self, now_ms: int) -> None:
         self.since_ms = self._aged_ms = now_ms
         self.total = Use()
+        self.page_cache_opens = self.page_cache_bytes = 0
         self.mounts: UseTable[int] = UseTable(ROWS_MAX)
         self.folders: UseTable[int] = UseTable(ROWS_MAX)
         self.users: UseTable[str] = UseTable(ROWS_MAX)
@@ -211,6 +223,18 @@ class ClusterReads:
         self._add_user(user, _hits(count))
         is_kept = len(user) <= NAME_CHARS_MAX and (user in self._new_sums or len(self._new_sums) < USERS_MAX)
         self._new_sums[user if is_kept else OTHER_USER] += count
+
+    def take_page_cache_hits(self, user: str, hits: Any) -> None:
+        """Count a mount's `PageCacheHits`."""
+        sum_bytes = 0
+        for file_id, count in islice(zip(hits.fileIds, hits.counts, strict=False), PAGE_CACHE_ROWS_MAX + 1):
+            if 0 < count < 1 << 53:
+                self.waiting.add(user, Kind.HIT, file_id, count)
+                sum_bytes += count
+        if sum_bytes:
+            self._add_user(user, _hits(sum_bytes))
+            self.page_cache_opens += max(0, hits.opens)
+            self.page_cache_bytes += sum_bytes
 
     def place(self, counts: ReadCounts, places: Mapping[int, Place]) -> None:
         """Add counts that were waiting to the rows of their files' mounts and folders."""

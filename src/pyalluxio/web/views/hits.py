@@ -60,6 +60,7 @@ class HitsView(Struct, frozen=True):
     census: str
     shares: tuple[ShareRow, ...] = ()
     pins: str = ""
+    page_cache: str = ""
 
 
 def hits(use: Mapping[str, Any]) -> HitsView:
@@ -97,11 +98,17 @@ def hits(use: Mapping[str, Any]) -> HitsView:
         census=census,
         shares=tuple(map(_share_row, use["shares"]["quotas"])) if "shares" in use else (),
         pins=_pins(use["shares"]) if "shares" in use else "",
+        page_cache=_page_cache(use["pageCache"]) if "pageCache" in use else "",
     )
 
 
 def hit_rate(row: Mapping[str, Any]) -> str:
     return words.UNKNOWN if row["hitRate"] is None else f"{percent(row['hitRate'])} %"
+
+
+def _page_cache(served: Mapping[str, int]) -> str:
+    opens, size = f"{served['opens']:,} open{'s' * (served['opens'] > 1)}", words.size(served["hitBytes"])
+    return f"The hits include {opens} in mounted folders that the host's page cache has served, an estimated {size}."
 
 
 def _pins(shares: Mapping[str, Any]) -> str:

@@ -31,6 +31,16 @@ class ReadBatch(_message.Message):
     simulatedMisses: _containers.RepeatedScalarFieldContainer[float]
     def __init__(self, number: _Optional[int] = ..., files: _Optional[_Iterable[_Union[FileBytes, _Mapping]]] = ..., simulatedBytes: _Optional[float] = ..., simulatedMisses: _Optional[_Iterable[float]] = ...) -> None: ...
 
+class PageCacheHits(_message.Message):
+    __slots__ = ("opens", "fileIds", "counts")
+    OPENS_FIELD_NUMBER: _ClassVar[int]
+    FILEIDS_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
+    opens: int
+    fileIds: _containers.RepeatedScalarFieldContainer[int]
+    counts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, opens: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class CacheUseRequest(_message.Message):
     __slots__ = ("waitsForCensus", "omitsRetired")
     WAITSFORCENSUS_FIELD_NUMBER: _ClassVar[int]
@@ -62,7 +72,7 @@ class CurvePoint(_message.Message):
     def __init__(self, sizeFactor: _Optional[float] = ..., hitRate: _Optional[float] = ...) -> None: ...
 
 class CacheUse(_message.Message):
-    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares")
+    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares", "pageCacheOpens", "pageCacheBytes")
     SINCEMS_FIELD_NUMBER: _ClassVar[int]
     NOWMS_FIELD_NUMBER: _ClassVar[int]
     CENSUSMS_FIELD_NUMBER: _ClassVar[int]
@@ -74,6 +84,8 @@ class CacheUse(_message.Message):
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     CURVE_FIELD_NUMBER: _ClassVar[int]
     SHARES_FIELD_NUMBER: _ClassVar[int]
+    PAGECACHEOPENS_FIELD_NUMBER: _ClassVar[int]
+    PAGECACHEBYTES_FIELD_NUMBER: _ClassVar[int]
     sinceMs: int
     nowMs: int
     censusMs: int
@@ -85,4 +97,6 @@ class CacheUse(_message.Message):
     workers: _containers.RepeatedCompositeFieldContainer[UseRow]
     curve: _containers.RepeatedCompositeFieldContainer[CurvePoint]
     shares: _quota_pb2.QuotaReport
-    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ...) -> None: ...
+    pageCacheOpens: int
+    pageCacheBytes: int
+    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ..., pageCacheOpens: _Optional[int] = ..., pageCacheBytes: _Optional[int] = ...) -> None: ...

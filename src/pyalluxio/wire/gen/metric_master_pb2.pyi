@@ -23,12 +23,14 @@ class MetricsHeartbeatPOptions(_message.Message):
     def __init__(self, clientMetrics: _Optional[_Iterable[_Union[ClientMetrics, _Mapping]]] = ...) -> None: ...
 
 class ClientMetrics(_message.Message):
-    __slots__ = ("source", "metrics")
+    __slots__ = ("source", "metrics", "pageCache")
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     METRICS_FIELD_NUMBER: _ClassVar[int]
+    PAGECACHE_FIELD_NUMBER: _ClassVar[int]
     source: str
     metrics: _containers.RepeatedCompositeFieldContainer[_common_pb2.Metric]
-    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ...) -> None: ...
+    pageCache: _cache_use_pb2.PageCacheHits
+    def __init__(self, source: _Optional[str] = ..., metrics: _Optional[_Iterable[_Union[_common_pb2.Metric, _Mapping]]] = ..., pageCache: _Optional[_Union[_cache_use_pb2.PageCacheHits, _Mapping]] = ...) -> None: ...
 
 class MetricsHeartbeatPRequest(_message.Message):
     __slots__ = ("options",)

@@ -12,6 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from pyalluxio.cli.reports import report_cache, top
 from pyalluxio.client.admin.cache_use import content
+from pyalluxio.ids import file_id_of_block
 from pyalluxio.master.blocks.worker_facts import Heartbeat
 from pyalluxio.master.cluster import cache_use
 from pyalluxio.master.cluster.cluster_reads import AGE_INTERVAL_MS, ROWS_MAX, SUM_WAITS_MS
@@ -165,6 +166,17 @@ async def test_labels_are_bounded_and_follow_the_load(site: Site) -> None:
     assert (users["late"], sum(users.values())) == (3, 4 * 3 * ROWS_MAX + 4)
     for_rates = await site.figures(omits_retired=True)
     assert for_rates.users[-1].hitBytes == 4 * 2 * ROWS_MAX + 1
+
+
+async def test_hits_of_a_page_cache_count_for_their_folder_and_user_but_no_worker(site: Site) -> None:
+    file_id = file_id_of_block(await site.block("/a/f", 6))
+    hits = {"opens": 2, "fileIds": [file_id] * 3, "counts": [12, -1, 1 << 62]}
+    site.master.metrics.take_from_client(ClientMetrics(source="mount", pageCache=hits), "ann")
+    figures = await site.figures()
+    assert (figures.pageCacheOpens, figures.pageCacheBytes, figures.total.hitBytes) == (2, 12, 12)
+    assert await site.table("folders", "hitBytes") == {"/a": 12}
+    assert (await site.table("users", "hitBytes"))["ann"] == 12
+    assert await site.table("workers", "readBytes") == {"w1:29999": 0}
 
 
 async def test_sums_of_official_clients_and_workers(site: Site) -> None:
