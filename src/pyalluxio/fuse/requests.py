@@ -56,6 +56,7 @@ class Requests:
         self._local_users = local_users
         self._nodes = tree.nodes
         self._files = Files(tree)
+        self.large_reads = self._files.large_reads
         self._names = Names(tree, self._files)
         self._metadata = Metadata(tree, self._files)
         self._interrupted = InterruptedChanges(tree, self._files)
@@ -115,7 +116,6 @@ class Requests:
     def forget(self, node_id: int, lookups: int) -> None:
         """Take note that the kernel has dropped a node."""
         self._nodes.forget(node_id, lookups)
-        self._tree.statuses.drop(node_id)
 
     def report(self, request: Request, error: Exception) -> None:
         """Log why a request failed, since the program sees only the errno."""
@@ -238,7 +238,7 @@ class Requests:
             await self._metadata.set(node, wanted)
         finally:
             if fields & (protocol.SET_MODE | protocol.SET_UID | protocol.SET_GID):
-                self._tree.statuses.note_permissions(node, time.monotonic())
+                self._tree.note_permissions(node)
         return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
 
     async def _access(self, request: Request) -> bytes:
@@ -312,7 +312,7 @@ class Requests:
     async def _read(self, request: Request) -> bytes | memoryview:
         """Return the chunk as it has arrived. Unlike other replies, this one is only sent, and never saved."""
         handle_id, offset, size = TRANSFER_IN.unpack_from(request.body)
-        return await self._files.read(handle_id, offset, size, request.pid)
+        return await self._files.read(request, handle_id, offset, size)
 
     async def _write(self, request: Request) -> bytes:
         handle_id, offset, size, kind, flags = protocol.WRITE_IN.unpack_from(request.body)
@@ -352,7 +352,8 @@ class Requests:
         try:
             await self._files.release(handle_id)
         finally:
-            await self.passthrough.leave(handle_id)
+            if self._tree.options.passthrough:
+                await self.passthrough.leave(handle_id)
 
     # --- open directories -------------------------------------------------------------------------------------------
 
@@ -397,7 +398,7 @@ class Requests:
             return None
         node = self._nodes.learn(listing.node, status.name, Attributes.of(status), listing.asked_s)
         if node is not None and listing.is_unchanged:
-            self._tree.statuses.keep(node, status, listing.asked_s)
+            self._tree.keep_status(node, status, listing.asked_s)
         return node
 
 

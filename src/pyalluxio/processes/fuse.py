@@ -30,7 +30,6 @@ from pyalluxio.client.masters.connection import impersonated_user
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
-from pyalluxio.fuse.inodes.kept_statuses import SECURE_TIMEOUT_S
 from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import device, mount_table
@@ -52,6 +51,8 @@ CLOSE_TIMEOUT_S = 20.0
 PAUSE_MAX_S, PAUSE_POLL_S, BETWEEN_PAUSES_S = 1.0, 0.005, 2.0
 # For the supervisor to take a message.
 SEND_TIMEOUT_S = 5.0
+# Of `open_timeout`. A revoked credential ends within this time everywhere else, and no server sees cached pages.
+SECURE_TIMEOUT_S = 10.0
 NAMED_FILES_MAX = 3
 ALIVE_PER_TIMEOUT = 10
 
@@ -102,6 +103,7 @@ async def _run(
         )
         requests.passthrough.descriptor = descriptor
         requests.prune = connection.prune
+        requests.large_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)
         if own is not None and tree.device not in (None, own.device):  # after `umount -l`, another mount is there

@@ -1,4 +1,4 @@
-"""When a mount opens a file by a status that it has, and when it lists a page instead of looking names up."""
+"""When the open of a mounted file brings its content, and when a page is listed instead of single lookups."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ import pytest
 from pyalluxio.client.file_info import BlockInfo, BlockLocation, FileInfo, WorkerAddress
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.fuse.inodes import kept_statuses, lookups_ahead
+from pyalluxio.fuse.inodes import lookups_ahead
 from pyalluxio.fuse.inodes.attributes import Attributes
-from pyalluxio.fuse.inodes.kept_statuses import KeptStatuses
 from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead
 from pyalluxio.fuse.inodes.nodes import Node, Nodes
 from pyalluxio.fuse.kernel.options import parse
+from pyalluxio.fuse.read.page_cache import HELD_BYTES_MAX, PageCache
 
 CACHED = BlockInfo(1, 1, 0, (BlockLocation(1, WorkerAddress("w", 1, 1), "MEM", "MEM"),))
 NAMES = [f"{number:05}" for number in range(5000)]
@@ -29,45 +29,35 @@ def status_of(name: str, **more: Any) -> FileInfo:
 @pytest.fixture
 def nodes() -> Nodes:
     made = Nodes("/", Attributes.of(status_of("", is_directory=True)), 0)
-    made.root.was_listed, made.root.opened_s = True, 10
+    made.root.was_listed = True
     return made
 
 
-def listed(nodes: Nodes, statuses: KeptStatuses, status: FileInfo, asked_s: float = 10) -> Node:
-    node = nodes.add(nodes.root, status.name, Attributes.of(status), asked_s)
-    statuses.keep(node, status, asked_s)
-    return node
+def test_opens_bring_contents_only_while_the_kernel_reads_them(nodes: Nodes) -> None:
+    """An epoch from the page cache would transfer every file, or one beyond it need two round trips for each."""
+    cache = PageCache()
+    files = [nodes.add(nodes.root, name, Attributes.of(status_of(name, length=9)), 0) for name in NAMES[:3]]
+
+    def epoch(read_bytes: int) -> list[tuple[int, int]]:
+        brought_and_served = []
+        for node in files:
+            brought, before = cache.bytes_to_bring(node), node.read_bytes
+            node.read_bytes += read_bytes
+            brought_and_served.append((brought, cache.note_close(node, before, 0.001)))
+        return brought_and_served
+
+    assert epoch(9) == [(9, 0)] * 3
+    assert epoch(0) == [(0, 9)] * 3
+    assert epoch(9) == [(0, 0), (9, 0), (9, 0)]
+    cache.held_bytes = HELD_BYTES_MAX
+    assert epoch(9) == [(0, 0)] * 3
 
 
-@pytest.mark.parametrize(
-    ("facts", "since_s", "is_used"),
-    [
-        pytest.param({}, 9, True, id="young"),
-        pytest.param({}, 10, False, id="expired"),
-        pytest.param({"is_volatile": True}, 9, False, id="under a short maximum age"),
-        pytest.param({"blocks": (CACHED, BlockInfo(2, 1, 1))}, 9, False, id="partly cached"),
-        pytest.param({"is_completed": False}, 9, False, id="incomplete"),
-        pytest.param({"mode": 0o640}, 9, False, id="only for a group"),
-        pytest.param({"mode": 0o400, "owner": "ann"}, 9, True, id="the user's own"),
-        pytest.param({"last_access_time_ms": -1}, 9, False, id="not read for long"),
-    ],
-)
-def test_which_listed_files_are_opened_without_a_call(
-    nodes: Nodes, facts: dict[str, Any], since_s: float, is_used: bool
-) -> None:
-    statuses, status = KeptStatuses(5, "ann"), status_of("f", **facts)
-    assert statuses.find(listed(nodes, statuses, status), "/f", since_s, 0) == (status if is_used else None)
-
-
-def test_kept_statuses_are_bounded_by_blocks_and_by_age(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Kernels before 6.18 do not forget nodes on request, and a status is larger than its node."""
-    monkeypatch.setattr(kept_statuses, "BLOCKS_MAX", 100)
-    statuses = KeptStatuses(5, "ann")
-    for name in NAMES[:200]:
-        listed(nodes, statuses, status_of(name, blocks=(CACHED,) * 4))
-    assert len(statuses) == 25
-    listed(nodes, statuses, status_of("later"), asked_s=20)
-    assert len(statuses) == 1
+def test_a_short_look_at_a_large_file_does_not_count_as_all_of_it(nodes: Nodes) -> None:
+    cache, node = PageCache(), nodes.add(nodes.root, "f", Attributes.of(status_of("f", length=1 << 30)), 0)
+    assert cache.bytes_to_bring(node) == cache.note_close(node, 0, 1) == 0
+    node.read_bytes = 3 << 30
+    assert [cache.note_close(node, node.read_bytes, open_s) for open_s in (0.0001, 1)] == [1_000_000, 1 << 30]
 
 
 def costs(directory: Node, names: Iterable[str], step_s: float = 0.0) -> tuple[int, int]:
@@ -75,12 +65,12 @@ def costs(directory: Node, names: Iterable[str], step_s: float = 0.0) -> tuple[i
     ahead, calls, entries = LookupsAhead(1.0), 0, 0
     for number, name in enumerate(names):
         now_s, run = 1 + number * step_s, ahead.follow(directory, name)
-        if run is not None and (status := ahead.answer(run, directory, now_s)) is not None:
-            assert status.name == name and now_s - run.asked[0] < 1.0
+        if run is not None and (kept := ahead.answer(run, directory, f"/{name}", now_s)) is not None:
+            assert kept.status.name == name and now_s - kept.asked_s < 1.0
             continue
         calls += 1
         if run is not None and (count := ahead.entries_to_request(run)):
-            run.take_page([status_of(each) for each in NAMES[int(name) + 1 :][:count]], (now_s, OwnChanges.latest))
+            run.take_page([status_of(each) for each in NAMES[int(name) + 1 :][:count]], now_s, OwnChanges.latest)
             calls, entries = calls + 1, entries + count
     return calls, entries
 

@@ -154,6 +154,10 @@ class Prefetcher:
         self._wake(is_due=any(follower.is_due_at(path, len(self._events)) for follower in self.followers))
         return file
 
+    def is_wanted(self, path: str) -> bool:
+        """Return whether `opening` would return a file."""
+        return path in self._files or path in self._handed_out
+
     def move_window(self, entered: list[str], left: list[str]) -> None:
         """Follow a sampler, from any thread. The files that have `left` are being read, perhaps by other processes."""
         self._events.extend([(self.want, path) for path in entered] + [(self._hand_out, path) for path in left])

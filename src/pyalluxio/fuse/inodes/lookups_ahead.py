@@ -2,6 +2,7 @@
 
 A listing gives the kernel the attributes of its entries. But `os.walk`, `rsync` and `tar` read a whole directory before
 they look at its first file. In a large one, those attributes have expired by then, or the kernel has forgotten them.
+Workers answer for cached files; this spares the master a call for each of the others.
 
 Rule 1: only a directory that was listed through this mount is read ahead, and only after RUN_MIN lookups with rising
         names, which a shuffled reader practically never makes.
@@ -18,6 +19,7 @@ from collections import OrderedDict
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.client.status_cache import Kept, StatusCache
 from pyalluxio.fuse.inodes.nodes import Node
 
 RUN_MIN = 8
@@ -27,6 +29,7 @@ USED_SHARE_MIN = 1 / 8
 DIRECTORIES_MAX = 16
 # Also under longer timeouts: the kernel repeats a lookup before an exclusive creation, and expects a fresh answer.
 AGE_MAX_S = 5.0
+_NO_PAGE = StatusCache(0)
 
 
 class Run:
@@ -35,14 +38,16 @@ class Run:
     def __init__(self) -> None:
         self.last_name = ""
         self.length = 0
-        self.asked = 0.0, 0  # when the page was requested, and the latest change of this process then
-        self.page: dict[str, FileInfo] = {}
+        self.page = _NO_PAGE
+        self.own_change = 0  # the latest one of this process when the page was requested
         self.page_entries = self.used_entries = 0
 
-    def take_page(self, page: list[FileInfo], asked: tuple[float, int]) -> None:
+    def take_page(self, page: list[FileInfo], asked_s: float = 0.0, own_change: int = 0) -> None:
         """Replace the page."""
-        self.page = {status.name: status for status in page}
-        self.asked, self.page_entries, self.used_entries = asked, len(page), 0
+        self.page = StatusCache(AGE_MAX_S)
+        for status in page:
+            self.page.keep(status, asked_s)
+        self.own_change, self.page_entries, self.used_entries = own_change, len(page), 0
         if not page:  # the directory ends here
             self.length = 0
 
@@ -67,20 +72,17 @@ class LookupsAhead:
             self._runs.popitem(last=False)
         return run if run.length >= RUN_MIN else None
 
-    def answer(self, run: Run, directory: Node, now_s: float) -> FileInfo | None:
+    def answer(self, run: Run, directory: Node, path: str, now_s: float) -> Kept | None:
         """Return the status for the latest lookup of a run, if its page has one that may be used."""
-        asked_s, change = run.asked
-        if now_s - asked_s >= self._age_s or directory.changed_s > asked_s or OwnChanges.latest != change:
+        kept = run.page.find(path, now_s) if run.own_change == OwnChanges.latest else None
+        if kept is None or now_s - kept.asked_s >= self._age_s or directory.changed_s > kept.asked_s:
             return None
-        status = run.page.pop(run.last_name, None)
-        if status is None or status.is_volatile:
-            return None
-        run.used_entries += 1
-        return status
+        run.used_entries += 1  # only once, since a name that does not rise starts another run
+        return kept
 
     def entries_to_request(self, run: Run) -> int:
         """Return how many entries should be listed after a lookup that the page has not answered; 0 for none."""
         if run.used_entries < run.page_entries * USED_SHARE_MIN:
-            run.take_page([], run.asked)
+            run.take_page([])
             return 0
         return min(max(2 * run.used_entries, PAGE_ENTRIES_MIN), PAGE_ENTRIES_MAX)

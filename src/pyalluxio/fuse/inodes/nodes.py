@@ -24,17 +24,20 @@ class Node:
 
     known_s     when `attributes` were requested or changed
     changed_s   when this mount last changed the directory's entries, or found one of them outdated
-    opened_s    when the master last allowed to open the file for reading, or a file in the directory
+    opened_s    when the cluster last allowed to open the file for reading, or a file in the directory
     is_dirty    `attributes` describe a draft that the cluster does not have yet
     is_deleted  it was unlinked or replaced through this mount
     last_parent the directory that it is in, or was in before it was detached
     was_listed  a program has read the directory
+    leased      the stamp of a worker's status, and `known_s` as long as `attributes` are those of that status
+    read_bytes  the sum of the kernel's reads
     was_read    the cluster has delivered bytes of this version, which the kernel may still have
     """
 
     __slots__ = (
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
+        *("leased", "read_bytes"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -50,7 +53,8 @@ class Node:
         self.name = ""
         self.children: dict[str, Node] = {}
         self._lookups = 0
-        self.handles = 0
+        self.leased: tuple[int, float] | None = None
+        self.handles = self.read_bytes = 0
         self._is_dirty = False
         self.is_deleted = self.was_listed = self.was_read = False
 
@@ -72,7 +76,7 @@ class Node:
     @is_dirty.setter
     def is_dirty(self, is_dirty: bool) -> None:
         if is_dirty != self._is_dirty:
-            self._is_dirty = is_dirty
+            self._is_dirty, self.leased = is_dirty, None
             self._unsaved.add(self)
 
     def upwards(self) -> Iterator[Node]:
@@ -149,7 +153,7 @@ class Nodes:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
         if node.is_dirty or asked_s < node.known_s:
             return True
-        if found is None or not node.attributes.is_same_file(found):
+        if found is None or not (found is node.attributes or node.attributes.is_same_file(found)):
             if node.parent is not None:  # an earlier page of a listing would bring the old version back
                 node.parent.changed_s = max(node.parent.changed_s, asked_s)
             self.detach(node)

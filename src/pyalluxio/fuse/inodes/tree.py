@@ -1,9 +1,14 @@
-"""The mounted part of the namespace: the nodes, the client that keeps them current, and how they look to the kernel."""
+"""The mounted part of the namespace: the nodes, the client that keeps them current, and how they look to the kernel.
+
+A status comes from a worker that holds a lease for it, else from the master. Both answers are current. Only with
+`open_timeout` is a file opened by a kept status, which is void once anything newer is known about its node.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import errno
+import math
 import os
 import stat
 from time import monotonic, time
@@ -12,13 +17,14 @@ from typing import Any
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.hits import Hit
 from pyalluxio.client.masters.connection import login_user
 from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.client.status_cache import StatusCache, is_cached_file
 from pyalluxio.errors import AlluxioError, NotDirectory, NotFound
 from pyalluxio.fuse.inodes import owners
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copies
-from pyalluxio.fuse.inodes.kept_statuses import KeptStatuses
 from pyalluxio.fuse.inodes.links import Links, is_unclear
 from pyalluxio.fuse.inodes.local_users import ACTING, ClusterUser
 from pyalluxio.fuse.inodes.lookups_ahead import LookupsAhead, Run
@@ -27,15 +33,19 @@ from pyalluxio.fuse.inodes.path_gate import PathGate
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.wire.blocks.read_frames import ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
 # files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
 EXPECTED_READS = 32
+# After a change in a directory, further ones are expected for so long.
+CHANGING_S = 1.0
 # For large files. The kernel reads ahead for a program that goes on, so a larger buffer would only fetch more.
 READ_BUFFER_BYTES = 32 << 10
 # `git clone` of a local folder fails unless a link that it has just made has the inode number of its source. Later on
 # that number would mislead programs, since a link is a copy.
 SHARED_INODE_S = 2.0
+_OPENING = OPENS | ONLY_WHOLE | WITH_STATUS
 
 
 class Tree:
@@ -52,7 +62,8 @@ class Tree:
         self.source = source or root.path
         self.nodes = Nodes(root.path, Attributes.of(root), monotonic())
         self.copies = Copies(self.nodes)
-        self.statuses = KeptStatuses(options.open_timeout, self.own.name)
+        self._statuses = StatusCache(options.open_timeout)
+        self._permissions_changed_s = -math.inf  # of a directory, through this mount
         self._ahead = LookupsAhead(min(options.attr_timeout, options.entry_timeout))
         self.gate = PathGate()
         self.links = Links(lambda: self.fs, root.path)
@@ -104,16 +115,24 @@ class Tree:
         return await self.links.cleared(status) if is_unclear(status) else status
 
     async def look_up(self, parent: Node, name: str, *, confirm_absence: bool = False) -> Node | None:
-        """Return the node that a name has now, after asking the master for it or for a page of its directory."""
+        """Return the node that a name has now, after asking for it or for a page of its directory."""
         asked_s, known = monotonic(), parent.children.get(name)
         # The kernel asks for a name that has not expired only if it needs a fresh answer.
         is_forced = confirm_absence or (known is not None and asked_s - known.known_s < self.options.entry_timeout / 2)
         run = None if is_forced else self._ahead.follow(parent, name)
-        listed = None if run is None else self._ahead.answer(run, parent, asked_s)
-        if run is not None and listed is not None and not is_unclear(listed):
-            return self._learn(parent, name, listed, run.asked[0])
-        will_read = self._expected_reads > 0
-        status = await self.status(self.path_in(parent, name), confirm_absence=confirm_absence, will_read=will_read)
+        path = self.path_in(parent, name)
+        listed = None if run is None else self._ahead.answer(run, parent, path, asked_s)
+        if listed is not None and not is_unclear(listed.status):
+            return self._learn(parent, name, *listed)
+        # Each creation begins with the lookup of a missing name, which no worker can answer.
+        is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
+        if not is_new and (hit := await self.fs.context.hits.look_up(path, WITH_STATUS)):
+            attributes = await self._attributes_in(hit, parent.children.get(name))
+            node = self.nodes.learn(parent, name, attributes, asked_s)
+            assert node is not None
+            self._note_hit(node, hit, asked_s)
+            return node
+        status = await self.status(path, confirm_absence=confirm_absence, will_read=self._expected_reads > 0)
         if status is not None and is_cold(status):
             self._expected_reads = max(0, self._expected_reads - 1)
         if run is not None and listed is None and status is not None and not status.is_volatile:
@@ -123,22 +142,22 @@ class Tree:
     def _learn(self, parent: Node, name: str, status: FileInfo | None, asked_s: float) -> Node | None:
         node = self.nodes.learn(parent, name, status and Attributes.of(status), asked_s)
         if node is not None and status is not None:
-            self.statuses.keep(node, status, asked_s)
+            self.keep_status(node, status, asked_s)
         return node
 
     async def _read_ahead(self, run: Run, parent: Node, name: str) -> None:
         if not (count := self._ahead.entries_to_request(run)):
             return
-        asked, path = (monotonic(), OwnChanges.latest), self.nodes.path(parent)
+        asked_s, own_change, path = monotonic(), OwnChanges.latest, self.nodes.path(parent)
         try:
             page, _, _ = await self.fs.list_status_partial(path, batch_size=count, start_after=name)
         except AlluxioError:  # each lookup reports its own error
             page = []
-        run.take_page([status for status in page if status.path != path], asked)
+        run.take_page([status for status in page if status.path != path], asked_s, own_change)
 
     def status_to_open(self, node: Node) -> FileInfo | None:
-        """Return the status with which a file may be opened for reading; None if the master has to be asked."""
-        timeout_s = self.statuses.timeout_s
+        """Return the status with which a file may be opened for reading; None if the cluster has to be asked."""
+        timeout_s = self._statuses.timeout_s
         if not timeout_s or (path := self.nodes.find_path(node)) is None:
             return None
         settings = self.fs.context.settings_at(path)
@@ -146,7 +165,66 @@ class Tree:
             timeout_s = min(timeout_s, settings.sync_interval_ms / 1000)
         records_access = settings.update_access_time and "noatime" not in self.options.kernel_flags
         read_since_ms = time() * 1000 - settings.access_precision_ms if records_access else 0
-        return self.statuses.find(node, path, monotonic() - timeout_s, read_since_ms)
+        now_s = monotonic()
+        kept, since_s = self._statuses.find(path, now_s), max(now_s - timeout_s, self._permissions_changed_s)
+        if kept is None or node.parent is None or not since_s < kept.asked_s == node.known_s:
+            return None
+        may_open = kept.status.file_id == node.attributes.file_id and kept.may_open(
+            self.own.name,
+            read_since_ms,
+            was_opened=node.opened_s > since_s,
+            was_directory_entered=node.parent.opened_s > since_s,
+        )
+        return kept.status if may_open else None
+
+    def keep_status(self, node: Node, status: FileInfo, asked_s: float) -> None:
+        """Keep the status that a node has just been updated with, for `open_timeout`."""
+        if self._statuses.timeout_s and node.known_s == asked_s and is_cached_file(status):
+            self._statuses.keep(status, asked_s)
+
+    def drop_status(self, node: Node) -> None:
+        """Have the next open of a node ask the cluster."""
+        node.opened_s = -math.inf
+        if self._statuses.timeout_s and (path := self.nodes.find_path(node)) is not None:
+            self._statuses.drop(path)
+
+    def note_permissions(self, node: Node) -> None:
+        """Note that this mount has changed a mode, owner or group. That of a directory concerns all files below it."""
+        self.drop_status(node)
+        if node.attributes.kind == stat.S_IFDIR:
+            self._permissions_changed_s = monotonic()
+
+    async def open_at_worker(self, node: Node, content_bytes: int) -> Hit | None:
+        """Return a worker's permission to read a file, with the content if it is that short; None: open a reader.
+
+        Raises ESTALE if the path has another file now.
+        """
+        fs, path, asked_s = self.fs, self.nodes.path(node), monotonic()
+        if not (node.leased or node.was_read) or fs.prefetcher.is_wanted(path):
+            return None  # it is probably not cached, or a worker waits with it
+        if (hit := await fs.context.hits.look_up(path, _OPENING, 0, content_bytes)) is None:
+            return None
+        if not self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
+            raise stale()
+        self._note_hit(node, hit, asked_s)
+        if node.known_s == asked_s and node.parent is not None:
+            node.opened_s = node.parent.opened_s = asked_s
+        # The node may have changed meanwhile, and then the content need not be that of its version.
+        is_of_node = node.leased == (hit.stamp, node.known_s) or hit.message.fileId == node.attributes.file_id
+        return hit if is_of_node else None
+
+    async def _attributes_in(self, hit: Hit, known: Node | None) -> Attributes:
+        """Return those of a worker's status, which is only parsed if it is not the one that a node has already."""
+        if known is not None and known.leased == (hit.stamp, known.known_s):
+            return known.attributes
+        status = hit.status
+        return Attributes.of(await self.links.cleared(status) if is_unclear(status) else status)
+
+    def _note_hit(self, node: Node, hit: Hit, asked_s: float) -> None:
+        if node.known_s == asked_s:
+            node.leased = hit.stamp, asked_s
+            if self._statuses.timeout_s:
+                self.keep_status(node, hit.status, asked_s)
 
     async def refresh(self, node: Node, *, asks_storage: bool = False) -> None:
         """Ask the master for a node's attributes. Raises ESTALE if its path has another file now, or none."""
@@ -157,14 +235,19 @@ class Tree:
                 raise Refused(errno.ENOENT, f"The mounted directory {path} was deleted. Create it again, or unmount.")
             raise stale()
         if status is not None:
-            self.statuses.keep(node, status, asked_s)
+            self.keep_status(node, status, asked_s)
 
     async def make_current(self, node: Node) -> None:
         """Refresh a node's attributes if they have expired. An open file keeps those of the version that was opened."""
         if node.is_dirty or self.valid_s(node) > 0:
             return
         try:
-            await self.refresh(node)
+            asked_s = monotonic()
+            hit = await self.fs.context.hits.look_up(self.nodes.path(node), WITH_STATUS)
+            if hit is not None and self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
+                self._note_hit(node, hit, asked_s)
+            else:
+                await self.refresh(node)
         except Refused:
             if not node.handles and not node.is_deleted:
                 raise

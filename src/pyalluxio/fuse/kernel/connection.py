@@ -28,7 +28,7 @@ import os
 import select
 import struct
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.fuse.kernel import callers, protocol
@@ -63,6 +63,9 @@ _KNOWN = frozenset(Op)
 _WITHOUT_SLOT = WITHOUT_REPLY | {Op.INIT}
 # A request that so many further processes have not answered may be what ends them.
 ATTEMPTS_MAX = 10
+
+# The result of a read whose thread has called `write_reply` itself.
+SENT: Any = memoryview(b"")
 
 Handler = Callable[[Request], Awaitable[bytes]]
 # If its request is interrupted, it ends with that: its result is the errno, or 0 and the reply.
@@ -157,8 +160,8 @@ class Connection:
         tasks = [task for _, task in self._running.values()]
         if tasks:
             await asyncio.wait(tasks, timeout=timeout_s)
-        os.close(self._descriptor)
-        self._descriptor = -1
+        descriptor, self._descriptor = self._descriptor, -1
+        os.close(descriptor)
         for task in tasks:
             task.cancel()
 
@@ -243,6 +246,8 @@ class Connection:
                 _, task = self._running.pop(request.id)
                 if was_interrupted := request.id in self._answered_early:
                     self._answered_early.remove(request.id)
+                elif result is SENT:
+                    self._memory.drop(request.id)
                 else:
                     self._save(request, number, result)
                     self._send(request.id, -number, result)
@@ -285,13 +290,16 @@ class Connection:
     def _send(self, request_id: int, error: int, result: bytes = b"") -> None:
         if self._descriptor < 0:
             return
-        header = OUT_HEADER.pack(OUT_HEADER.size + len(result), error, request_id)
+        self.write_reply(request_id, result, error)
+        self._memory.drop(request_id)
+
+    def write_reply(self, request_id: int, result: bytes | memoryview, error: int = 0) -> None:
+        """Hand a reply to the kernel, in any thread. It ignores one for a request that has been answered."""
         try:
-            os.writev(self._descriptor, [header, result])
+            os.writev(self._descriptor, (OUT_HEADER.pack(OUT_HEADER.size + len(result), error, request_id), result))
         except OSError as failure:
             if failure.errno not in (errno.ENOENT, errno.ENODEV):  # unmounted meanwhile
                 log.error("The kernel refused a reply of %d bytes: %s", len(result), failure)
-        self._memory.drop(request_id)
 
     def _handle_here(self, request: Request) -> None:
         body = request.body

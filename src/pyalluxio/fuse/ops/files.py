@@ -18,7 +18,6 @@ import asyncio
 import contextlib
 import errno
 import logging
-import math
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
@@ -28,6 +27,7 @@ from typing import NamedTuple
 
 from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
@@ -41,7 +41,9 @@ from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.protocol import Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.locks import Locks
+from pyalluxio.fuse.read import large_reads
 from pyalluxio.fuse.read.holds import Holder
+from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft, Write
@@ -85,28 +87,38 @@ class Files:
         self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
         self._restarted: dict[tuple[int, Node | None, str], float] = {}  # by thread, directory and name
         self._holder = Holder(self._read_from_cluster)
+        self._page_cache = PageCache()
+        self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
+        self.large_reads = large_reads.LargeReads()
         self.locks = Locks()
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
         """Return a new handle. It has the version that the master has now, or for a reader within `open_timeout`."""
-        tree = self._tree
+        tree, writes = self._tree, is_writing(flags)
         async with tree.gate.using(node):
-            file: AsyncFileReader | FileInfo | None = None
+            file: AsyncFileReader | FileInfo | Hit | None = None
             is_here = (
                 (node.is_dirty or node.handles) if node.is_deleted else (node.is_dirty and node.parent is not None)
             )
             if is_here:
-                self._require_own(node, writes=is_writing(flags))
-            elif flags & os.O_APPEND and is_writing(flags) and not flags & os.O_TRUNC:
+                self._require_own(node, writes=writes)
+            elif flags & os.O_APPEND and writes and not flags & os.O_TRUNC:
                 await self._check_appendable(node, pid, reads=not flags & os.O_WRONLY)
-            elif is_writing(flags):
+            elif writes:
                 await self._check_writable(node, replaces=bool(flags & os.O_TRUNC), reads=not flags & os.O_WRONLY)
             else:
-                file = tree.status_to_open(node) or await self._open_reader(node)
-            draft = self._join_draft(node) if is_writing(flags) else None
+                file = (
+                    tree.status_to_open(node)
+                    or await tree.open_at_worker(node, self._page_cache.bytes_to_bring(node))
+                    or await self._open_reader(node)
+                )
+            draft = self._join_draft(node) if writes else None
             reading = Reading(tree, node, file, follows=draft is None)
             await reading.confirm_version()
             handle_id = self._add(Handle(node, reading, draft, tree.acting, pid, [], set()))
+            if file is not None:
+                self._readers[handle_id] = monotonic(), node.read_bytes
+                self._page_cache.held_bytes += len(reading.content)
             if draft is not None and flags & os.O_TRUNC:
                 try:
                     await draft.truncate(0)
@@ -170,9 +182,12 @@ class Files:
             del self._restarted[next(iter(self._restarted))]
         return stale()
 
-    async def read(self, handle_id: int, offset: int, count: int, pid: int) -> bytes | memoryview:
-        """Return `count` bytes, fewer only at the end of the file."""
-        node, reading, *_ = handle = self._handle(handle_id)
+    async def read(self, request: Request, handle_id: int, offset: int, count: int) -> bytes | memoryview:
+        """Return `count` bytes, fewer only at the end of the file; or SENT if a thread has answered the request."""
+        handle = self._handle(handle_id)
+        node, pid = handle.node, request.pid
+        node.read_bytes += count
+        by = partial(self.large_reads.answer, request.id) if count >= large_reads.BYTES_MIN else None
         if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
             await asyncio.shield(quiet_task(self.sync(node)))
@@ -180,7 +195,7 @@ class Files:
             draft = self._drafts.get(node)
             try:
                 data = None if draft is None else await draft.read(offset, count)
-                return await reading.read(offset, count) if data is None else data
+                return await handle.reading.read(offset, count, by) if data is None else data
             except (AlluxioError, OSError) as error:
                 if handle.draft is not None and await self._ask_proc(callers.has_mapped, node, pid) is not False:
                     await handle.draft.refuse(error)  # the program gets SIGBUS amid its changes
@@ -332,6 +347,7 @@ class Files:
         unmounted_s  when the kernel disconnected, if it did: it drops the RELEASE of a file that was closed just before
         """
         self._holder.close()
+        self.large_reads.close()
         half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
             closed_s = draft.closed_in_doubt_s
@@ -348,8 +364,7 @@ class Files:
 
     async def _open_reader(self, node: Node) -> AsyncFileReader:
         nodes, asked_s = self._tree.nodes, monotonic()
-        self._tree.statuses.drop(node.id)  # after a refusal, no earlier answer counts
-        node.opened_s = -math.inf
+        self._tree.drop_status(node)  # after a refusal, no earlier answer counts
         try:
             file = await self._tree.fs.open_file(nodes.path(node))
         except FileIncomplete as error:
@@ -365,7 +380,7 @@ class Files:
         except BaseException:
             await file.close()
             raise
-        self._tree.statuses.keep(node, file.version, asked_s)
+        self._tree.keep_status(node, file.version, asked_s)
         if node.known_s == asked_s and node.parent is not None:
             node.opened_s = node.parent.opened_s = asked_s
         return file
@@ -434,7 +449,13 @@ class Files:
                 yield user, node.attributes
 
     async def _release(self, handle_id: int) -> None:
-        node, reading, draft, *_, unwritten = self._handles.pop(handle_id)
+        node, reading, draft, user, _, _, unwritten = self._handles.pop(handle_id)
+        if handle_id in self._readers:
+            opened_s, bytes_before = self._readers.pop(handle_id)
+            self._page_cache.held_bytes -= len(reading.content)
+            served_bytes = self._page_cache.note_close(node, bytes_before, monotonic() - opened_s)
+            if served_bytes and not (reading.content or self._tree.options.direct_io):  # a worker counts the content
+                user.fs.context.moved.served_by_page_cache(node.attributes.file_id, served_bytes)
         try:
             if draft is not None:
                 if unwritten and draft.writers == 1:
@@ -444,8 +465,10 @@ class Files:
                 await self._leave_draft(node, draft)
         finally:
             node.handles -= 1
-            await self._drop_unused_draft(node)
-            self._tree.nodes.forget(node.id, 0)
+            if node in self._drafts:
+                await self._drop_unused_draft(node)
+            if node.lookups <= 0:
+                self._tree.nodes.forget(node.id, 0)
             await reading.close()
 
     def _belongs_to_writer(self, handle: Handle) -> bool:

@@ -1,7 +1,8 @@
 """Reading one version of a file for one open descriptor.
 
-The client joins the kernel's requests into runs and reads ahead for them (`client/read/runs.py`). The kernel reads
-ahead, too, so the client's read-ahead is shortened by the kernel's.
+The content of a small file may have come with its open. Otherwise the first read opens a reader of the client: if the
+kernel has the pages, none is needed. For bytes that are not cached, the client joins the kernel's requests into runs
+and reads ahead for them, less what the kernel reads ahead itself.
 
 Only a read shows whether the under storage still has the version that the master knows. By then the program has its
 descriptor and the old length, so neither that version nor the new one can be served. An open that fails with ESTALE,
@@ -11,8 +12,10 @@ however, is repeated by the kernel with a new lookup. So the first read of an un
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
@@ -38,41 +41,50 @@ START_BYTES, START_WAIT_S = 128 << 10, 3.0
 # FileIncomplete is about its next version.
 _PATH_CHANGED = (NotFound, OutOfRange, FileIncomplete, IsDirectory, NotDirectory)
 
+ReadRange = Callable[[AsyncFileReader, int, int], Awaitable[bytes | memoryview]]
+
 
 class Reading:
     """Returns bytes of the node's version, or fails with ESTALE."""
 
+    _find_count = 0
+    _left_path: str | None = None  # the node's, when the file was found elsewhere
+    _permit: FileInfo | Hit | None = None  # until the reader is opened with it
+    _file: AsyncFileReader | None = None
+    _start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
+
     def __init__(
-        self, tree: Tree, node: Node, opened: AsyncFileReader | FileInfo | None = None, *, follows: bool = False
+        self, tree: Tree, node: Node, opened: AsyncFileReader | FileInfo | Hit | None = None, *, follows: bool = False
     ) -> None:
-        """opened   the file, or a status with which it may be opened: if the kernel has its pages, no read comes
+        """opened   the file, or a status with which it may be opened
         follows  it goes on when the file loses its path (`holds`); a writer has to learn of that instead
         """
         self._follows = follows
-        self._find_count = 0
-        self._left_path: str | None = None  # the node's, when the file was found elsewhere
         self._tree = tree
         self._node = node
-        self._status = opened if isinstance(opened, FileInfo) else None
-        self._file: AsyncFileReader | None = None if isinstance(opened, FileInfo) else opened
-        if self._file is not None:
-            self._allow_for_kernel(self._file)
         self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
-        self._start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
         self._start_file_id = node.attributes.file_id
+        self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
+        if isinstance(opened, AsyncFileReader):
+            self._file = opened
+            self._allow_for_kernel(opened)
+        else:
+            self._permit = opened
 
     @property
     def status(self) -> FileInfo | None:
-        """That with which the file was opened; None if its first read will ask the master."""
-        return self._status if self._file is None else self._file.version
+        """That with which the file was opened; None if its first read will ask for it."""
+        if self._file is not None:
+            return self._file.version
+        return self._permit.status if isinstance(self._permit, Hit) else self._permit
 
     async def confirm_version(self) -> None:
         """Read the start of a file that is being opened, if only the under storage has it.
 
         Raises ESTALE if its path has another file now, or none, and is closed then. Other errors are left to the reads.
         """
-        status = self.status
-        if self._node.was_read or status is None or not (status.is_persisted and is_cold(status)):
+        status = None if self.content or self._node.was_read else self.status
+        if status is None or not (status.is_persisted and is_cold(status)):
             return
         start = self._start = quiet_task(self._read_anywhere(0, START_BYTES))
         try:
@@ -83,11 +95,18 @@ class Reading:
             await self.close()
             raise
 
-    async def read(self, offset: int, count: int) -> bytes | memoryview:
-        """Return `count` bytes, fewer only at the end of the file."""
-        start, end = self._start, min(offset + count, self._node.attributes.size_bytes)
+    async def read(self, offset: int, count: int, by: ReadRange | None = None) -> bytes | memoryview:
+        """Return `count` bytes, fewer only at the end of the file.
+
+        by  reads in place of `pread_in_run`, if its result is all of this one
+        """
+        start, node = self._start, self._node
+        if self.content and node.attributes.file_id == self._start_file_id:
+            node.was_read = True
+            return memoryview(self.content)[offset : offset + count]
         if start is None or offset >= START_BYTES or (start.done() and start.exception()):
-            return await self._read_anywhere(offset, count)
+            return await self._read_anywhere(offset, count, by)
+        end = min(offset + count, node.attributes.size_bytes)
         first = await asyncio.shield(start)
         if end >= len(first):
             self._start = None
@@ -97,14 +116,14 @@ class Reading:
             return await self._read_anywhere(offset, count)
         return first[offset:end] if is_within else b"".join((first[offset:], rest))
 
-    async def _read_anywhere(self, offset: int, count: int) -> bytes | memoryview:
+    async def _read_anywhere(self, offset: int, count: int, by: ReadRange | None = None) -> bytes | memoryview:
         finds_left = FINDS_MAX if self._follows else 0
         while True:
             file_id, find_count = self._node.attributes.file_id, self._find_count
             try:
-                return await self._read(offset, count)
+                return await self._read(offset, count, by or AsyncFileReader.pread_in_run)
             except AlluxioError as error:
-                self._tree.statuses.drop(self._node.id)
+                self._tree.drop_status(self._node)
                 if self._node.attributes.file_id != file_id:
                     continue  # this mount has stored a new version meanwhile
                 if find_count == self._find_count and not isinstance(error, _PATH_CHANGED):
@@ -118,21 +137,25 @@ class Reading:
         start, self._start = self._start, None
         if start is not None and start.cancel():
             await asyncio.wait([start])
-        await self._close_file()
+        if self._file is not None:
+            await self._close_file()
+        elif self._permit is not None and (path := self._tree.nodes.find_path(self._node)) is not None:
+            self._tree.fs.prefetcher.order.add_open(path)  # no reader has, and the next files may not be cached
 
     async def _close_file(self) -> None:
         file, self._file = self._file, None
         if file is not None:
             if file.has_failed_over:
-                self._tree.statuses.drop(self._node.id)
+                self._tree.drop_status(self._node)
             await file.close()
 
-    async def _read(self, offset: int, count: int) -> bytes | memoryview:
-        async with self._lock:
-            file = await self._opened()
+    async def _read(self, offset: int, count: int, by: ReadRange) -> bytes | memoryview:
+        if self._lock.locked() or (file := self._reader_of_node()) is None:
+            async with self._lock:
+                file = await self._opened()
         status = file.version
         try:
-            data = await file.pread_in_run(offset, count)
+            data = await by(file, offset, count)
         except InvalidArgument:
             if file is self._file:
                 raise
@@ -144,16 +167,20 @@ class Reading:
         self._node.was_read = True
         return data
 
+    def _reader_of_node(self) -> AsyncFileReader | None:
+        """Return the open reader, unless this mount has renamed or rewritten its file."""
+        if (file := self._file) is None or (status := file.version).file_id != self._node.attributes.file_id:
+            return None
+        return file if self._tree.nodes.find_path(self._node) in (status.path, None, self._left_path) else None
+
     async def _opened(self) -> AsyncFileReader:
-        """Return the reader; a new one after this mount has renamed or rewritten the file."""
-        if (status := self._status) is not None:
-            self._status, self._file = None, await self._tree.fs.open_file(status.path, status=status, is_checked=True)
+        """Return the reader of the node's file; a new one if necessary."""
+        if self._permit is not None and (status := self.status) is not None:
+            self._permit, self._file = None, await self._tree.fs.open_file(status.path, status=status, is_checked=True)
             self._allow_for_kernel(self._file)
-        node, file = self._node, self._file
-        path = self._tree.nodes.find_path(node)
-        is_of_node = file is not None and file.version.file_id == node.attributes.file_id
-        if file is not None and is_of_node and path in (None, file.version.path, self._left_path):
+        if (file := self._reader_of_node()) is not None:
             return file
+        node, path = self._node, self._tree.nodes.find_path(self._node)
         await self._close_file()
         if path is None:
             raise OutOfRange(node.name)
