@@ -24,7 +24,7 @@ import pytest
 
 from pyalluxio import AsyncFileSystem, FileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader
-from pyalluxio.client.read.runs import STREAMS_MAX
+from pyalluxio.client.read.read_ahead import RUNS_MAX
 from pyalluxio.fsspec import AlluxioFileSystem
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.cluster import HOST, Cluster
@@ -238,7 +238,7 @@ async def test_runs_at_many_places_with_cancelled_reads(site: Site) -> None:
         async with await fs.open_file(MODEL) as file:
             await file.pread(0, 28 * MB)  # the first block is cached
         async with await fs.open_file(MODEL) as file:
-            starts = [0, 26 * MB + 1, MODEL_BYTES - MB, *(chance.randrange(40 * MB) for _ in range(STREAMS_MAX + 1))]
+            starts = [0, 26 * MB + 1, MODEL_BYTES - MB, *(chance.randrange(40 * MB) for _ in range(RUNS_MAX))]
             await asyncio.gather(*(thread(file, at) for at in starts))
         await asyncio.to_thread(site.fetched_by, lambda: None)  # it waits for the end of all reads
 

@@ -26,7 +26,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, Mismatch, chunk_checksum, stored_checksums
-from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
+from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
@@ -128,6 +128,16 @@ async def get_block(channel: Channel, what: ReadRange, timeout_s: float) -> byte
     if len(data) != what.length:
         raise ended_early(what, what.offset + len(data))
     return data
+
+
+async def fetch_ahead(channel: Channel, ranges: list[ReadRange], timeout_s: float, *, into_cache: bool = False) -> None:
+    """Have a worker fetch ranges that will be read soon. With `into_cache`, wait until it has them or has declined."""
+    from pyalluxio.wire.gen import small_block_pb2
+
+    for first in range(0, len(ranges), BATCH_BLOCKS_MAX):
+        blocks = [what.message() for what in ranges[first : first + BATCH_BLOCKS_MAX]]
+        request = small_block_pb2.BlockRanges(blocks=blocks, intoCache=into_cache or None)
+        await channel.unary(method(SMALL_BLOCKS, "FetchAhead"), request, timeout_s)
 
 
 def _require_intact(what: ReadRange, at: int, data: bytes | memoryview, checksum: int) -> None:

@@ -5,24 +5,26 @@ left to `failover.py`, on the event loop: a miss, an error, a worker in doubt. A
 
 Rule 1: a block that no worker has as a whole may have cached pages at its owner. They are asked for until the first
         miss: from then on the read-ahead has to see every read.
-Rule 2: the reply for a reader that goes on in order is longer than its read. The rest waits in the socket. A process
-        has few such streams, and one that has rested for a while yields to a new one.
+Rule 2: the reply for a reader that goes on in order is longer than its read. The rest waits in the socket. So it
+        needs a part of the budget of `unread.py`; without that, each read has a request of its own.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 from contextlib import AbstractContextManager, suppress
 from functools import partial
+from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
 from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.policy import Source, SourceKind
 from pyalluxio.client.read.block_sources import CONNECT, FIRST
 from pyalluxio.client.read.failover import BlockRead
+from pyalluxio.client.read.unread import UNREAD
 from pyalluxio.errors import AlluxioError
 from pyalluxio.hedging.waits import Overtaken
-from pyalluxio.portable import at_fork
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 from pyalluxio.wire.blocks.read_frames import BLOCK, CACHED_ONLY, DATA_BYTES_MAX, REQUEST
 from pyalluxio.wire.links.read_link import LATE_S, LinkFailed, ReadLink
@@ -33,9 +35,8 @@ if TYPE_CHECKING:
     from pyalluxio.client.read.file_sources import FileSources
     from pyalluxio.wire.client.channel import Channel
 
-# The kernel holds up to 6 MB for each.
-STREAMS_MAX = 24
-YIELDS_AFTER_S = 2.0
+# What the kernel holds of a stream, however long that is.
+SOCKET_BYTES_MAX = 6 << 20
 HOLDERS_MAX = 1024
 
 
@@ -48,17 +49,10 @@ class _Holder(NamedTuple):
 
 
 class _Stream(NamedTuple):
-    """A reply between two reads, which goes on from `position` to `end` of the file."""
+    """A reply between two reads, which goes on to `end` of the file."""
 
     link: ReadLink
-    position: int
     end: int
-    since_s: float
-
-
-# The oldest first. The thread that pops one owns it.
-_RESTING: dict[CachedBlocks, _Stream] = {}
-at_fork(after_in_child=_RESTING.clear)
 
 
 class CachedBlocks:
@@ -69,6 +63,7 @@ class CachedBlocks:
 
     received: tuple[bytes | memoryview, int] = b"", 0
     was_overtaken = False
+    used_s = 0.0
     _status: FileInfo | None = None  # for which the holders were chosen
     _asks_for_pages = True
 
@@ -76,6 +71,7 @@ class CachedBlocks:
         self._context = context
         self._sources = sources
         self._holders: dict[int, _Holder | None] = {}  # by the block's position
+        self._resting: dict[int, _Stream] = {}  # at most one, by its position; the thread that pops it owns it
 
     async def fill(self, position: int, view: memoryview, streamed_to: int = 0) -> int:
         """Fill the start of `view`, which ends within the file; return the number of bytes, or 0 if it is no hit.
@@ -108,12 +104,18 @@ class CachedBlocks:
 
     async def fill_in_order(self, position: int, view: memoryview, end: int, *, is_streamed: bool) -> int:
         """As `fill`, for a sequential read whose request may reach to `end`."""
-        stream = _RESTING.get(self)
-        if stream is not None and stream.position != position:
+        if position not in self._resting:
             self.end_stream()
-            stream = None
-        if stream is not None or (is_streamed and self._has_room_for_stream()):
-            return await self.fill(position, view, max(end, position + 1))
+            size, self.used_s = min(end - position - len(view), SOCKET_BYTES_MAX), monotonic()
+            if is_streamed and (size <= 0 or UNREAD.claim(self, size, self.used_s) < size):
+                UNREAD.release(self)
+                is_streamed = False
+        if is_streamed or self._resting:
+            self.used_s = math.inf
+            try:
+                return await self.fill(position, view, max(end, position + 1))
+            finally:
+                self.used_s = monotonic()
         data, start = self.received
         size = min(end - position, SPAN_BYTES)
         if len(view) < size and not 0 <= position - start < len(data):  # small reads share a request
@@ -124,20 +126,16 @@ class CachedBlocks:
         return await self.fill(position, view[: end - position])
 
     def end_stream(self) -> None:
-        if (stream := _RESTING.pop(self, None)) is not None:
-            stream.link.release()
+        UNREAD.release(self)
+        if self._resting:
+            with suppress(KeyError):
+                self._resting.popitem()[1].link.release()
+
+    give_way = end_stream
 
     def close(self) -> None:
         self.received, self._holders = (b"", 0), {}
         self.end_stream()
-
-    def _has_room_for_stream(self) -> bool:
-        if len(_RESTING) >= STREAMS_MAX:
-            for reader, stream in _RESTING.copy().items():
-                if self._context.clock() - stream.since_s >= YIELDS_AFTER_S:
-                    reader.end_stream()
-                break
-        return len(_RESTING) < STREAMS_MAX
 
     async def _choose(self, block: BlockInfo) -> _Holder | None:
         """Return the worker for a block; None if there is none for hits, or the block's file has been opened."""
@@ -177,7 +175,7 @@ class CachedBlocks:
         """Receive the bytes at a position, as a part of a stream to `end` unless that is 0."""
         context, sources, offset = self._context, self._sources, position - block.offset
         read = BlockRead(sources, block, offset, offset + len(view), is_positioned=True)  # what a hedge would request
-        stream = _RESTING.pop(self, None) if end else None
+        stream = self._resting.pop(position, None) if end else None
         link, done = stream.link if stream else holder.channel.idle_link(), 0
         try:
             if link is None and (link := await self._new_link(holder, read)) is None:
@@ -196,8 +194,8 @@ class CachedBlocks:
                 self._holders[block.offset], self._asks_for_pages = None, False
             elif position + done < end and not sources.is_closed:
                 link.when_late = None
-                stream, link = _Stream(link, position + done, end, context.clock()), None
-                _RESTING[self] = stream
+                stream, link = _Stream(link, end), None
+                self._resting[position + done] = stream
             elif not link.has_ended and not sources.is_closed:
                 link.timeout_s, link.when_late = LATE_S, None
                 with suppress(AlluxioError):  # the bytes are complete, and only the link is lost

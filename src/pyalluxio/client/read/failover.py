@@ -133,10 +133,6 @@ class BlockRead:
                 done += await self._receive(count - done, view[done:count])
         return count
 
-    def read_now(self, count: int) -> memoryview | None:
-        """Return the next `count` bytes if they have arrived and the read goes on after them, else None."""
-        return self._take(count) if count < len(self._pending) else None
-
     async def close(self) -> None:
         """Release the source, at the end of the range or before it."""
         source, self.source, self._pending = self.source, None, NOTHING

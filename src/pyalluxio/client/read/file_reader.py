@@ -2,8 +2,7 @@
 
 Every read is split into ranges of blocks. `cached_blocks.py` gets those that are hits, in the caller's thread, so the
 reads and `close` work from any thread (`client/callers_thread.py`). `failover.BlockRead` gets the others, on the event
-loop. `read_ahead` chooses the ranges of sequential reads. A positioned read has its own, unless it continues earlier
-ones in a block that is not cached, or its caller lets `runs` join it with its neighbours.
+loop. `read_ahead.py` chooses the ranges of both.
 
 A file that is replaced before any of it was returned is read in its new version. After that, reading it fails.
 """
@@ -20,9 +19,9 @@ from pyalluxio.client.callers_thread import on_loop
 from pyalluxio.client.read.block_reader import LocalBlockReader
 from pyalluxio.client.read.block_sources import NOTHING
 from pyalluxio.client.read.cached_blocks import CachedBlocks
+from pyalluxio.client.read.file_pattern import NEVER, Run
 from pyalluxio.client.read.file_sources import FileReplaced, FileSources, has_other_content
-from pyalluxio.client.read.read_ahead import NEVER, ReadAhead
-from pyalluxio.client.read.runs import Runs
+from pyalluxio.client.read.read_ahead import ReadAhead, Stream
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import FileIncomplete, InvalidArgument, IsDirectory, NotFound
 from pyalluxio.wire.blocks.buffers import blank, writable_view
@@ -58,8 +57,7 @@ class AsyncFileReader:
 
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         self._context = context
-        self._sources: FileSources = (context.file_sources or FileSources)(context, status, read_type)
-        self._cached = CachedBlocks(context, self._sources)
+        self._use_version(status, read_type)
         self._held_content: bytes | None = None
         self._has_used_loop = False
         self._version_lock = threading.RLock()  # no read begins while the version changes
@@ -67,13 +65,16 @@ class AsyncFileReader:
         self._from_end: int | None = None  # the position, if the caller counted it from the end
         self._caller_knows_length = False  # so it may compute positions with it
         self._outdated: FileReplaced | None = None  # such positions are those of an earlier version
-        self._in_sequence = ReadAhead(self._sources)
-        self._in_ranges: ReadAhead | None = None  # of positioned reads, one at a time
-        self._is_reading_range = False
-        self._runs: Runs | None = None
         self._reads = 0  # under way
         self._has_begun = False  # something was returned
         self._is_closed = False
+
+    def _use_version(self, status: FileInfo, read_type: str) -> None:
+        context = self._context
+        self._sources: FileSources = (context.file_sources or FileSources)(context, status, read_type)
+        self._cached = CachedBlocks(context, self._sources)
+        self._ahead = ReadAhead(context, self._sources)
+        self._in_sequence = Stream(self._ahead, Run(0))
 
     # --- the file interface -----------------------------------------------------------------------------------------
 
@@ -136,10 +137,6 @@ class AsyncFileReader:
             size = rest if count < 0 else min(count, rest)
             if size <= INLINE_BYTES_MAX and (data := self.next_bytes_now(size)) is not None:
                 return data
-            current = self._in_sequence.current_at(self._position)
-            if current is not None and (piece := current.read_now(size)) is not None:
-                self._position += size
-                return bytes(piece)
             content = blank(size)
             with content.getbuffer() as view:
                 await self._fill(view)
@@ -170,18 +167,11 @@ class AsyncFileReader:
 
         is_last  and no further, so nothing beyond it is read ahead
         """
-        self._in_sequence.expected_to, self._in_sequence.limit = end, end if is_last else NEVER
+        self._in_sequence.run.expected_to, self._in_sequence.run.limit = end, end if is_last else NEVER
 
     def allow_for(self, ahead_bytes: int) -> None:
         """Note that the caller itself may read so far ahead of what it needs, which proves nothing."""
-        self._in_sequence.callers_ahead_bytes = ahead_bytes
-
-    def cached_bytes_at(self, offset: int) -> int:
-        """Return how many bytes from `offset` on are in the same block, if that is cached as a whole; else 0."""
-        if offset >= self.version.length:
-            return 0
-        block = self._sources.block_at(offset)
-        return 0 if self._sources.fetches_pages(block) else block.offset + block.length - offset
+        self._in_sequence.run.callers_ahead_bytes = ahead_bytes
 
     async def chunks(self) -> AsyncIterator[memoryview]:
         """Yield the rest of the file in pieces, as they arrive."""
@@ -198,7 +188,7 @@ class AsyncFileReader:
         """As `pread`, for a caller that cuts long reads into many: neighbouring ones share streams and read-ahead."""
         if offset < 0 or count < 0:
             raise InvalidArgument(f"Cannot read {count} bytes at {offset}: both must be 0 or more.")
-        return await self._begin(lambda: self._pread_in_run(offset, count), partial(self._fits_range, offset, count))
+        return await self._begin(lambda: self._pread(offset, count, True), partial(self._fits_range, offset, count))
 
     async def pread_into(self, offset: int, buffer: Any) -> int:
         """Fill `buffer`, such as a numpy array, from `offset`; return the number of bytes. Otherwise as `pread`."""
@@ -225,24 +215,16 @@ class AsyncFileReader:
         self._cached.close()
         if self._has_used_loop or self._cached.was_overtaken or self._sources.steps is not None:
             await self._to_loop()
-            await self._release(self._sources)
+            await self._release(self._ahead, self._in_sequence)
         else:
             await self._sources.close()
 
-    async def _release(self, sources: FileSources) -> None:
-        in_sequence, in_ranges, self._in_ranges = self._in_sequence, self._in_ranges, None
-        runs, self._runs = self._runs, None
-        if sources is not self._sources:
-            self._in_sequence = ReadAhead(self._sources)
-            self._in_sequence.callers_ahead_bytes = in_sequence.callers_ahead_bytes
+    async def _release(self, ahead: ReadAhead, in_sequence: Stream) -> None:
         try:
-            if in_ranges is not None and not self._is_reading_range:
-                await in_ranges.close()
-            if runs is not None:
-                await runs.close()
+            await ahead.close()
             await in_sequence.close()
         finally:
-            await sources.close()
+            await ahead.sources.close()
 
     async def __aenter__(self) -> AsyncFileReader:
         return self
@@ -310,17 +292,13 @@ class AsyncFileReader:
         """Open the only block of a file without any call; return whether that was possible."""
         return self._sources.open_now()
 
-    def expect_fetch(
-        self, workers: Mapping[int, WorkerAddress], on_fetched: Callable[[], None] | None, steps: SteppedRead | None
-    ) -> None:
+    def expect_fetch(self, workers: Mapping[int, WorkerAddress], steps: SteppedRead | None) -> None:
         """Prepare for a file that is not cached.
 
-        workers     that have been asked to fetch its blocks ahead, by block id
-        on_fetched  is called once all of the file has been read from the under storage
-        steps       gets its requests, and decides whether the first one fetches all of it
+        workers  that have been asked to fetch its blocks ahead, by block id
+        steps    gets its requests, and decides whether the first one fetches all of it
         """
-        sources = self._sources
-        sources.fetching_workers, sources.on_fetched, sources.steps = workers, on_fetched, steps
+        self._sources.fetching_workers, self._sources.steps = workers, steps
 
     def can_open_at(self, offset: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
@@ -397,11 +375,11 @@ class AsyncFileReader:
             if self._caller_knows_length and replaced.now.length != self.version.length:
                 self._outdated = replaced
             self._position = position
-            new_sources = self._context.file_sources or FileSources
-            old, self._sources = self._sources, new_sources(self._context, replaced.now, self._sources.read_type)
+            ahead, in_sequence = self._ahead, self._in_sequence
             self._cached.close()
-            self._cached = CachedBlocks(self._context, self._sources)
-        await self._release(old)
+            self._use_version(replaced.now, self._sources.read_type)
+            self.allow_for(in_sequence.run.callers_ahead_bytes)
+        await self._release(ahead, in_sequence)
 
     async def _exists_elsewhere(self) -> bool:
         try:
@@ -426,7 +404,7 @@ class AsyncFileReader:
         position, ahead = self._position, self._in_sequence
         end, is_streamed = ahead.plan_hit(position, needed_bytes)
         if end > position and (count := await self._cached.fill_in_order(position, view, end, is_streamed=is_streamed)):
-            ahead.note_hit(position + count)
+            ahead.run.reached = position + count
         else:
             self._cached.end_stream()
             await self._to_loop()
@@ -447,76 +425,31 @@ class AsyncFileReader:
             return memoryview(held)
         self._cached.end_stream()
         await self._to_loop()
-        read = await self._in_sequence.read_at(self._position, self.version.length - self._position)
-        piece = await read.read(READ_ALL_CHUNK_BYTES)
+        rest = self.version.length - self._position
+        piece = await self._in_sequence.take(self._position, rest, lambda read: read.read(READ_ALL_CHUNK_BYTES))
         self._position += len(piece)
-        if read.is_done:
-            await self._in_sequence.end(read)
         return piece
 
     # --- positioned -------------------------------------------------------------------------------------------------
 
-    async def _pread(self, offset: int, count: int) -> bytes:
+    async def _pread(self, offset: int, count: int, is_part: bool = False) -> bytes:
         count = max(0, min(count, self._sources.status.length - offset))
         if self._held_content is not None:
             return self._held_content[offset : offset + count]
-        if self._sources.files.by_offset and count <= INLINE_BYTES_MAX and (data := self.bytes_now(offset, count)):
+        is_inline = self._sources.files.by_offset and (is_part or count <= INLINE_BYTES_MAX)
+        if is_inline and (data := self.bytes_now(offset, count)):
             return data
         content = blank(count)
         with content.getbuffer() as view:
-            await self._pread_into(offset, view)
+            await self._pread_into(offset, view, is_part)
         return content.getvalue()
 
-    async def _pread_in_run(self, offset: int, count: int) -> bytes | memoryview:
-        count = min(count, self._sources.status.length - offset)
-        if count <= 0:
-            return b""
-        if self._is_closed:
-            raise InvalidArgument(f"{self.version.path} is closed.")
-        if data := self._held(offset, count) or self.bytes_now(offset, count):
-            return data
-        view = memoryview(bytearray(count))
-        if (done := await self._fill_from_hits(offset, view)) < count:
-            await self._to_loop()
-            if self._runs is None and not self._is_closed:
-                self._runs = Runs(self._sources, self._in_sequence.callers_ahead_bytes)
-            if not done and self._runs is not None and (in_run := await self._runs.read(offset, count)):
-                return in_run
-            await self._fill_from_sources(offset + done, view[done:])
-        return view
-
-    async def _pread_into(self, offset: int, view: memoryview) -> int:
-        view = view[: max(0, self._sources.status.length - offset)]
-        if (done := await self._fill_from_hits(offset, view)) < len(view):
-            await self._to_loop()
-            await self._fill_from_sources(offset + done, view[done:])
-        return len(view)
-
-    async def _fill_from_hits(self, offset: int, view: memoryview) -> int:
-        done = 0
+    async def _pread_into(self, offset: int, view: memoryview, is_part: bool = False) -> int:
+        view, done = view[: max(0, self._sources.status.length - offset)], 0
         while done < len(view) and (count := await self._cached.fill(offset + done, view[done:])):
             done += count
-        return done
-
-    async def _fill_from_sources(self, offset: int, view: memoryview) -> None:
-        sources, count, done = self._sources, len(view), 0
-        sources.note_read(offset, offset + count)
-        while done < count:
-            if not self._is_reading_range and sources.fetches_pages(sources.block_at(offset + done)):
-                done += await self._continue_ranges(offset + done, view[done:count])
-                continue
-            read = sources.read_at(offset + done, count - done)
-            done += await read.read_into(view[done:])
-            await read.close()
-
-    async def _continue_ranges(self, offset: int, view: memoryview) -> int:
-        """Fill the start of `view` from a block that is not cached, with read-ahead if the ranges are in order."""
-        in_ranges = self._in_ranges = self._in_ranges or ReadAhead(self._sources, is_positioned=True)
-        in_ranges.callers_ahead_bytes = self._in_sequence.callers_ahead_bytes
-        self._is_reading_range = True
-        try:
-            return await in_ranges.fill(offset, view, len(view))
-        finally:
-            self._is_reading_range = False
-            if self._in_ranges is not in_ranges or self._is_closed:
-                await in_ranges.close()
+        if done < len(view):
+            await self._to_loop()
+            callers_ahead_bytes = self._in_sequence.run.callers_ahead_bytes
+            await self._ahead.fill(offset + done, view[done:], callers_ahead_bytes, is_part=is_part)
+        return len(view)

@@ -12,12 +12,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from itertools import islice
-from typing import TYPE_CHECKING, Any, TypeGuard
-from weakref import WeakValueDictionary
+from typing import TYPE_CHECKING, TypeGuard
 
 from pyalluxio.client.options import get_status
 from pyalluxio.client.policy import Source, SourceKind, is_in_ufs, source_for_block
@@ -34,7 +32,6 @@ from pyalluxio.client.read.block_sources import (
     WorkerSource,
     unwatched,
 )
-from pyalluxio.client.read.coverage import FILE_BYTES_MIN, Coverage
 from pyalluxio.client.read.failover import BlockRead, Sources
 from pyalluxio.client.silent_workers import Detour, WorkerWait
 from pyalluxio.errors import (
@@ -52,10 +49,8 @@ from pyalluxio.hedging.policy import size_class
 from pyalluxio.retry import RESTARTING, TRANSIENT, Retry
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.blocks.small_blocks import (
-    BATCH_BLOCKS_MAX,
     LOOKED_UP_BYTES_MAX,
     SMALL_BLOCK_BYTES_MAX,
-    SMALL_BLOCKS,
     WORKER,
 )
 from pyalluxio.wire.gen import block_worker_pb2
@@ -76,8 +71,6 @@ LOST_BELIEVED_S = 5.0
 CACHE_REQUEST_TIMEOUT_S = 30.0
 # After so many bytes from the storage a detour ends, and the read returns to its worker if that is fast again.
 DETOUR_BYTES_MAX = 8 << 20
-# So many cells of `coverage.py` are being fetched for one reader at a time.
-CELLS_MAX = 16
 
 
 class FileReplaced(OutOfRange):
@@ -107,31 +100,15 @@ def has_other_content(opened: FileInfo, now: FileInfo) -> bool:
     return before is not None and after is not None and not before.matches_content(after)
 
 
-def _is_cold(source: BlockSource) -> TypeGuard[WorkerSource]:
+def is_cold(source: BlockSource) -> TypeGuard[WorkerSource]:
     """Return whether a source is the worker that fetches a block from the under storage, and may cache it."""
     return isinstance(source, WorkerSource) and source.place.kind is SourceKind.UFS and not source.is_detour
-
-
-class _Coverages:
-    """Those of one client's open files."""
-
-    def __init__(self, _: Context) -> None:
-        self._by_id: WeakValueDictionary[int, Coverage] = WeakValueDictionary()
-
-    def of(self, status: FileInfo) -> Coverage:
-        return self._by_id.setdefault(status.file_id, Coverage(status.length))
-
-    async def close(self) -> None:
-        """Do nothing."""
 
 
 class FileSources(Sources):
     """The sources of one version of a file. `status` is replaced by newer ones of that version."""
 
-    coverage: Coverage | None = None  # only of a large file
-    steps: SteppedRead | None = None  # only of a small one; see `AsyncFileReader.expect_fetch`
-    _cells: frozenset[asyncio.Future[None]] = frozenset()
-    _may_fetch_cells = True
+    steps: SteppedRead | None = None  # only of a small file; see `AsyncFileReader.expect_fetch`
 
     def __init__(self, context: Context, status: FileInfo, read_type: str) -> None:
         super().__init__()
@@ -150,17 +127,11 @@ class FileSources(Sources):
         self._turn = 0  # among replicas; drawn when a block first has several
         # For `prefetching.py`; see `AsyncFileReader.expect_fetch`.
         self.fetching_workers: Mapping[int, WorkerAddress] = {}
-        self.on_fetched: Callable[[], None] | None = None
-        self._fetched_bytes = 0
         self.is_closed = False
-        if status.length >= FILE_BYTES_MIN and self.is_caching and not status.is_direct:
-            self.coverage = context.shared(_Coverages).of(status)
 
     async def close(self) -> None:
         """Close the block files; no further source is chosen."""
-        self.is_closed, self.coverage = True, None
-        for task in self._cells:
-            task.cancel()
+        self.is_closed = True
         if self.steps is not None:
             self.steps.close()
         await self.files.close()
@@ -169,10 +140,6 @@ class FileSources(Sources):
     def expires_at_s(self) -> float:
         """When the master has to be asked for the status again."""
         return self._status_at_s + self._settings.status_expires_s
-
-    def in_background(self, work: Coroutine[Any, Any, None]) -> bool:
-        """See `Context.in_background`."""
-        return self._context.in_background(work)
 
     def block_at(self, position: int) -> BlockInfo:
         """Return the block that holds a byte of the file."""
@@ -437,63 +404,16 @@ class FileSources(Sources):
         """Whether the file's under storage is across a network, so that reading ahead pays."""
         return "://" in self.status.ufs_path.removeprefix("file://")
 
-    async def open_ahead(self, read: BlockRead) -> bool:
-        """Request a range that is not cached, so that a worker fetches it meanwhile; return whether that worked."""
-        with suppress(AlluxioError):
-            source = await self.choose(read)
-            if _is_cold(source):
-                source.is_ahead = True
-                await read.open_only(source)
-                return True
-        return False
-
-    def note_read(self, begin: int, end: int, *, may_fetch_around: bool = True) -> None:
-        """Record that a range is needed. If the file's readers are dense, have workers fetch what is around it."""
-        if (coverage := self.coverage) is None or begin >= end:
-            return
-        coverage.note_read(id(self), begin, end)
-        if (
-            may_fetch_around
-            and self._may_fetch_cells
-            and self.is_distant
-            and self.fetches_pages(self.block_at(end - 1))
-        ):
-            self._cells = frozenset(task for task in self._cells if not task.done())
-            cells = islice(coverage.take_cells(end - 1, self.is_cached), CELLS_MAX - len(self._cells))
-            self._cells |= {quiet_task(self._fetch_cell(ranges)) for ranges in cells}
-
-    def is_requested(self, begin: int, end: int) -> bool:
-        """Return whether a range has been read or fetched ahead, so that a worker probably has its pages."""
-        return self.coverage is not None and self.coverage.requested_to(begin) >= end
-
-    async def _fetch_cell(self, ranges: list[range]) -> None:
-        """Wait until the workers that will be asked for some ranges have cached them, or have declined to."""
-        from pyalluxio.wire.gen import small_block_pb2
-
-        by_worker: dict[WorkerAddress, list[block_worker_pb2.ReadRequest]] = {}
-        try:
-            for each in ranges:
-                position = each.start
-                while position < each.stop:
-                    read = self.read_at(position, each.stop - position)
-                    position += read.end - read.offset
-                    if _is_cold(source := await self.choose(read)):
-                        by_worker.setdefault(source.place.address, []).append(source.what.message())
-            for worker, requests in by_worker.items():
-                for first in range(0, len(requests), BATCH_BLOCKS_MAX):
-                    hint = small_block_pb2.BlockRanges(
-                        blocks=requests[first : first + BATCH_BLOCKS_MAX], intoCache=True
-                    )
-                    rpc = method(SMALL_BLOCKS, "FetchAhead")
-                    await self._context.channel(worker).unary(rpc, hint, self._settings.read_timeout_s)
-        except AlluxioError as error:  # also from workers before version 0.3
-            log.debug("Nothing more of %s is fetched ahead: %s", self.status.path, error)
-            self._may_fetch_cells = False
-
-    async def cold_blocks(self) -> list[tuple[WorkerAddress, ReadRange]]:
-        """Return the requests that a read of the whole file would send to workers that have to fetch its blocks."""
-        sources = [await self.choose(self.read_at(block.offset)) for block in self.status.blocks if not block.locations]
-        return [(source.place.address, source.what) for source in sources if _is_cold(source)]
+    async def cold_requests(self, ranges: list[range]) -> dict[WorkerAddress, list[ReadRange]]:
+        """Return the requests that reads of some ranges would send to workers that have to fetch them."""
+        by_worker: dict[WorkerAddress, list[ReadRange]] = {}
+        for rest in ranges:
+            while rest:
+                read = self.read_at(rest.start, len(rest))
+                rest = rest[read.end - read.offset :]
+                if not read.block.locations and is_cold(source := await self.choose(read)):
+                    by_worker.setdefault(source.place.address, []).append(source.what)
+        return by_worker
 
     # --- when no source is left -------------------------------------------------------------------------------------
 
@@ -572,12 +492,7 @@ class FileSources(Sources):
             await source.close()
             return
         if self.steps is not None:
-            self.steps.note_received(source.what.offset, read.offset)
-        if self.on_fetched is not None and source.place.kind is SourceKind.UFS:
-            self._fetched_bytes += read.offset - source.what.offset
-            if self._fetched_bytes >= self.status.length:
-                on_fetched, self.on_fetched = self.on_fetched, None
-                on_fetched()
+            self.steps.note_received(read.block.offset + source.what.offset, read.block.offset + read.offset)
         if not (source.is_streaming and read.is_positioned and self._context.in_background(source.close())):
             await source.close()
         if source.is_detour:

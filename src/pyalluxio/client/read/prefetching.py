@@ -27,16 +27,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client import options
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
-from pyalluxio.client.read.whole_reads import WholeReads
+from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
 from pyalluxio.wire.blocks.read_frames import WITH_STATUS
-from pyalluxio.wire.blocks.small_blocks import (
-    AHEAD_BLOCK_BYTES_MAX,
-    AHEAD_HELD_S,
-    BATCH_BLOCKS_MAX,
-    SMALL_BLOCK_BYTES_MAX,
-    SMALL_BLOCKS,
-)
+from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
     from pyalluxio.client.context import Context
@@ -77,7 +71,7 @@ class WantedFile:
         self.path = path
         self.read_type = read_type
         self.queued: asyncio.Task[None] | None = None  # its lookup, until that begins
-        self.cold_blocks: list[tuple[WorkerAddress, ReadRange]] = []
+        self.cold_blocks: dict[WorkerAddress, list[ReadRange]] = {}
         self.workers: dict[int, WorkerAddress] = {}  # that were asked to fetch its blocks, by block id
         self.budget_bytes = 0
         self.sent_at_s = 0.0
@@ -199,11 +193,12 @@ class Prefetcher:
             self.cold_count += is_distant
             is_announced = file is not None and not file.evidence_min
             is_small = status.length <= AHEAD_BLOCK_BYTES_MAX
-            may_guess = is_distant and is_small and not is_announced and _is_evidence(read_type)
-            steps, has_steps = None, status.length > SMALL_BLOCK_BYTES_MAX and len(status.blocks) == 1
-            if may_guess and has_steps and not workers and self._is_possible():
-                steps = self._whole_reads.open(status.mount_id, status.path, status.length)
-            reader.expect_fetch(workers, self._file_was_fetched if may_guess else None, steps)
+            steps, has_steps = None, status.length > SMALL_BLOCK_BYTES_MAX and len(status.blocks) == 1 and not workers
+            if is_distant and is_small and not is_announced and _is_evidence(read_type) and self._is_possible():
+                kind = status.mount_id, status.path
+                steps = self._whole_reads.open(*kind, status.length) if has_steps else SteppedRead(status.length)
+                steps.on_fetched = self._file_was_fetched
+            reader.expect_fetch(workers, steps)
         return reader
 
     def looked_up(self, read_type: str) -> None:
@@ -327,14 +322,14 @@ class Prefetcher:
             self._over_budget[file.path] = file
             self._send_soon()
 
-    async def _cold_blocks(self, file: WantedFile) -> list[tuple[WorkerAddress, ReadRange]]:
+    async def _cold_blocks(self, file: WantedFile) -> dict[WorkerAddress, list[ReadRange]]:
         """Return the requests that a read of a small file would send to workers that have to fetch its blocks."""
         from pyalluxio.client.read.file_sources import FileSources
 
         context = self._context
         hit = await context.hits.look_up(file.path, WITH_STATUS)
         if hit is not None and all(block.blockInfo.locations for block in hit.message.fileBlockInfos):
-            return []
+            return {}
         # As an open, so that the master checks the permission; but the file has not been accessed yet.
         wanted = options.get_status(context.defaults_at(file.path), for_reading=True, update_timestamps=False)
         # The lookup of a new file may bring its content, which waits only seconds for a share of the budget.
@@ -345,11 +340,11 @@ class Prefetcher:
         status = await context.master.get_status(file.path, wanted)
         is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
-            return []
+            return {}
         if not context.workers_known:
             async with self._first_workers:  # the files of the first window would all ask for them
                 await context.workers()
-        return await FileSources(context, status, file.read_type).cold_blocks()
+        return await FileSources(context, status, file.read_type).cold_requests([range(status.length)])
 
     def _send_soon(self) -> None:
         """Send hints after this turn of the event loop, in which more statuses may arrive."""
@@ -365,28 +360,25 @@ class Prefetcher:
         by_worker: dict[WorkerAddress, list[ReadRange]] = {}
         while self._over_budget and not self._is_closed:
             file = _oldest(self._over_budget)
-            blocks = [(worker, what) for worker, what in file.cold_blocks if worker not in self._unable]
+            blocks = [(at, what) for at in file.cold_blocks.keys() - self._unable for what in file.cold_blocks[at]]
             size_bytes = sum(what.length for _, what in blocks)
             if self._used_bytes + size_bytes > self._budget_bytes:
                 break
             del self._over_budget[file.path]
             self._used_bytes += size_bytes
             self._sent[file.path] = file
-            file.budget_bytes, file.sent_at_s, file.cold_blocks = size_bytes, now_s, []
+            file.budget_bytes, file.sent_at_s, file.cold_blocks = size_bytes, now_s, {}
             for worker, what in blocks:
                 file.workers[what.block_id] = worker
                 by_worker.setdefault(worker, []).append(what)
         for worker, ranges in by_worker.items():
-            for first in range(0, len(ranges), BATCH_BLOCKS_MAX):
-                self.start(self._hint(worker, ranges[first : first + BATCH_BLOCKS_MAX]))
+            self.start(self._hint(worker, ranges))
 
     async def _hint(self, worker: WorkerAddress, ranges: list[ReadRange]) -> None:
-        from pyalluxio.wire.gen import small_block_pb2
-        from pyalluxio.wire.methods import method
+        from pyalluxio.client.read.block_reader import fetch_ahead
 
-        request = small_block_pb2.BlockRanges(blocks=[what.message() for what in ranges])
         try:
-            await self._context.channel(worker).unary(method(SMALL_BLOCKS, "FetchAhead"), request, HINT_TIMEOUT_S)
+            await fetch_ahead(self._context.channel(worker), ranges, HINT_TIMEOUT_S)
         except Unimplemented:
             self._unable.add(worker)
         except AlluxioError as error:

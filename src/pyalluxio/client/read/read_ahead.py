@@ -1,63 +1,59 @@
-"""Reads that follow each other: which ranges are requested for them, and how far ahead of the reader.
+"""Requests the ranges that `file_pattern.py` predicts for an open file, within the budget of `unread.py`.
 
-A cached block is streamed to its end once a reader goes on in order, which wastes a few MB if it stops early. Of any
-other block, a worker fetches exactly the pages that a request covers, all at once. So the length of a request is the
-read-ahead:
+A worker fetches exactly the pages that a request covers, all at once. So the length of a request is the read-ahead:
 
     read        needed now, or announced      ahead
     ───────────┼─────────────────────────────┼───────────────┤
     run        position                      needed_to       horizon
 
 Rule 1: what a caller needs or announces is requested at once, however long, up to the end of the next block.
-Rule 2: only the run, which is what it has read in order before, earns more. A first read after a seek earns nothing.
-Rule 3: a reader that began at the start and has never jumped probably wants the whole file, and gets a multiple of its
-        run. Any other gets a quarter of it, so the columns of a table or the layers of a model waste at most that.
-Rule 4: after a jump, nothing is requested ahead that was read before: a reader that fills a gap ends there.
-
-Readers that jump all the time and still take the whole file are the subject of `coverage.py`.
+Rule 2: after a jump, nothing is requested ahead that was read before: a reader that fills a gap ends there.
+Rule 3: a positioned read that begins where an earlier one ends continues its run. Until a run earns read-ahead, its
+        reads ask for their ranges alone: the storage answers them sooner side by side than in one request.
+Rule 4: the ranges around dense readers wait in the workers' cache, and take nothing of the budget.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from functools import cached_property
+from itertools import islice
+from time import monotonic
+from typing import TYPE_CHECKING, Any, TypeVar
+from weakref import WeakValueDictionary
 
+from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.block_reader import fetch_ahead
 from pyalluxio.client.read.block_sources import WorkerSource
+from pyalluxio.client.read.failover import BlockRead
+from pyalluxio.client.read.file_pattern import FILE_BYTES_MIN, NEVER, SHARE_AFTER_JUMP, Coverage, Run
+from pyalluxio.client.read.file_sources import FileSources, is_cold
+from pyalluxio.client.read.unread import GRANTED_BYTES_MIN, UNREAD
+from pyalluxio.errors import AlluxioError
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:
-    from pyalluxio.client.read.coverage import Coverage
-    from pyalluxio.client.read.failover import BlockRead
-    from pyalluxio.client.read.file_sources import FileSources
+    from pyalluxio.client.context import Context
 
-GROWTH = 8
-SHARE_AFTER_JUMP = 4
-AHEAD_BYTES_MAX = 128 << 20
-# Up to this much, read-ahead grows quickly after a jump, too: small reads would each wait for the storage.
-SMALL_AHEAD_BYTES_MAX = 256 << 10
-# A file of up to this size is fetched whole when it is read from its start: that takes little longer than its header.
+log = logging.getLogger(__name__)
+
+_T = TypeVar("_T")
+
+# A file of up to this size is requested whole when it is read from its start: that takes little longer than its header.
 SMALL_FILE_BYTES_MAX = 1 << 20
 # A shorter range is not worth a request before it is needed.
 REQUEST_BYTES_MIN = 512 << 10
-REQUESTS_MAX = 6
-FIRST_REQUEST_BYTES_MAX = 1 << 20
-# After a seek, requests for a cached block on another host are a multiple of the run, until that is so long.
-CACHED_GROWTH, STREAMED_AFTER_BYTES = 4, 2 << 20
-# The first read of a larger file has a request of its own, too: it may be for the header alone.
-STREAMED_FILE_BYTES_MAX = 8 << 20
-NEVER = 1 << 63
+REQUESTS_MAX = 6  # of a run
+# The kernel's requests for a mounted file form many short runs, which get no stream.
+STREAM_AFTER_BYTES = 1 << 20
+RUNS_MAX = CELLS_MAX = 16  # of an open file
 
-
-def ahead_bytes(run_bytes: int, callers_ahead_bytes: int, *, has_jumped: bool) -> int:
-    """Return how much to request beyond what a reader needs, after it has read `run_bytes` in order.
-
-    callers_ahead_bytes  how far the reader's own read-ahead may reach. Its first request is no proof of anything.
-    """
-    if run_bytes <= min(callers_ahead_bytes, FIRST_REQUEST_BYTES_MAX):
-        return 0
-    if not has_jumped:
-        return min(AHEAD_BYTES_MAX, run_bytes * GROWTH)
-    share = max(run_bytes // SHARE_AFTER_JUMP, min(run_bytes, SMALL_AHEAD_BYTES_MAX))
-    return min(AHEAD_BYTES_MAX, max(0, share - callers_ahead_bytes))
+# By client and file id.
+_COVERAGES: WeakValueDictionary[tuple[Context, int], Coverage] = WeakValueDictionary()
 
 
 def _position(read: BlockRead) -> int:
@@ -69,157 +65,251 @@ def _end(read: BlockRead) -> int:
 
 
 class ReadAhead:
-    """The requests of one reader in one version of a file. One task at a time uses it; close it."""
+    """The positioned reads of one version of an open file, and its coverage. Many tasks may read; close it."""
+
+    _cells: frozenset[asyncio.Future[None]] = frozenset()
+    _may_fetch_cells = True
+    _has_jumped = False
+
+    def __init__(self, context: Context, sources: FileSources) -> None:
+        self.context, self.sources = context, sources
+        self._streams: list[Stream] = []  # the latest last
+
+    @cached_property
+    def coverage(self) -> Coverage | None:
+        status = self.sources.status
+        if status.length < FILE_BYTES_MIN or not self.sources.is_caching or status.is_direct:
+            return None
+        return _COVERAGES.setdefault((self.context, status.file_id), Coverage(status.length))
+
+    async def fill(self, offset: int, view: memoryview, callers_ahead_bytes: int, *, is_part: bool) -> None:
+        """Fill `view`, which ends within the file.
+
+        is_part  the caller cuts long reads into many, so this one may wait for its neighbours and share their request
+        """
+        stream, done = self._join(offset, len(view)), 0
+        stream.run.callers_ahead_bytes, stream.is_positioned = callers_ahead_bytes, not is_part
+        if not self._uses(stream, offset):
+            if not (stream.users or stream.has_requests):
+                stream.run.reached = offset + len(view)
+            self.note_read(offset, offset + len(view))
+            while done < len(view):
+                read = self.sources.read_at(offset + done, len(view) - done)
+                done += await read.read_into(view[done:])
+                await read.close()
+            return
+        stream.users += 1
+        try:
+            async with stream.lock:
+                while done < len(view):
+                    done += await stream.fill(offset + done, view[done:], len(view) - done)
+        finally:
+            stream.users -= 1
+            if stream not in self._streams:
+                stream.abandon()
+
+    def _join(self, offset: int, count: int) -> Stream:
+        """Add a read to its run, or to a new one."""
+        streams = self._streams
+        stream = next((each for each in reversed(streams) if each.run.expected_to == offset), None)
+        # Another process that maps the file may have caused the reads in between.
+        stream = stream or next((each for each in streams if each.run.expected_to < offset < each.requested_to), None)
+        if stream is not None:
+            streams.remove(stream)
+        elif len(streams) >= RUNS_MAX:
+            streams.pop(0).abandon()
+        stream = stream or Stream(self, Run(offset))
+        run = stream.run
+        run.expected_to = offset + count
+        if not self._has_jumped and run.has_jumped and run.expected_to - run.start >= STREAM_AFTER_BYTES:
+            self._has_jumped = True
+            for each in streams:  # a run from the start has requested much, for a reader that wants the whole file
+                each.abandon()
+        run.has_jumped |= self._has_jumped
+        streams.append(stream)
+        return stream
+
+    def _uses(self, stream: Stream, offset: int) -> bool:
+        """Return whether the latest read of a run goes through its stream."""
+        sources, run, coverage = self.sources, stream.run, self.coverage
+        fetches_pages = sources.fetches_pages(sources.block_at(offset))
+        if stream.is_positioned:
+            return fetches_pages and not stream.users and offset > run.start
+        if stream.users or stream.has_requests or not run.start:
+            return True
+        if fetches_pages and (coverage is None or coverage.requested_to(offset) < run.expected_to):
+            # From then on, the client reads as far ahead as its caller does.
+            earned_at = 2 * SHARE_AFTER_JUMP * run.callers_ahead_bytes if sources.is_distant else 0
+            return offset - run.start >= max(STREAM_AFTER_BYTES, earned_at)
+        return max(offset - run.start, run.expected_to - offset) >= STREAM_AFTER_BYTES
+
+    def note_read(self, begin: int, end: int, *, may_fetch_around: bool = True) -> None:
+        """Record that a range is needed. If the file's readers are dense, have workers fetch what is around it."""
+        if (coverage := self.coverage) is None or begin >= end:
+            return
+        coverage.note_read(id(self), begin, end)
+        sources, may_fetch = self.sources, may_fetch_around and self._may_fetch_cells
+        if may_fetch and sources.is_distant and sources.fetches_pages(sources.block_at(end - 1)):
+            self._cells = frozenset(task for task in self._cells if not task.done())
+            cells = islice(coverage.take_cells(end - 1, sources.is_cached), CELLS_MAX - len(self._cells))
+            self._cells |= {quiet_task(self._fetch_cell(ranges)) for ranges in cells}
+
+    async def _fetch_cell(self, ranges: list[range]) -> None:
+        try:
+            for worker, parts in (await self.sources.cold_requests(ranges)).items():
+                await fetch_ahead(self.context.channel(worker), parts, self.sources.timeout_s, into_cache=True)
+        except AlluxioError as error:  # also from workers before version 0.3
+            log.debug("Nothing more of %s is fetched ahead: %s", self.sources.status.path, error)
+            self._may_fetch_cells = False
+
+    async def close(self) -> None:
+        """End all requests; a stream that is in use ends with its last read."""
+        streams, self._streams, self.coverage = self._streams, [], None
+        for task in self._cells:
+            task.cancel()
+        for stream in streams:
+            if not stream.users:
+                await stream.close()
+
+
+class Stream:
+    """The requests of one run. One task at a time uses it; close it."""
 
     # Most files are read by one call, or from this host, and set none of these.
-    expected_to = 0  # the caller has announced that it reads on to here
-    limit = NEVER  # and no further
-    callers_ahead_bytes = 0  # see `ahead_bytes`
-    has_jumped = False
+    is_positioned = False  # it serves `pread`, and only for blocks that are not cached
+    users = 0  # the positioned reads that hold `lock`, or wait for it
+    used_s = 0.0  # see `unread.py`
     _current: BlockRead | None = None
     _ahead: tuple[BlockRead, ...] = ()
-    _reached = _run_start = _needed_to = _horizon = _allowed_bytes = 0
-    _sought_to = 0  # unlike `_run_start`, also by a short seek forward
-    _unread_to = NEVER  # see rule 4
+    _needed_to = _horizon = _allowed_bytes = 0
 
-    def __init__(self, sources: FileSources, *, is_positioned: bool = False) -> None:
-        """is_positioned  it serves `pread`, and only for blocks that are not cached"""
-        self._sources = sources
-        self._is_positioned = is_positioned
+    def __init__(self, file: ReadAhead, run: Run) -> None:
+        self.run, self._file, self._sources = run, file, file.sources
+
+    @cached_property
+    def lock(self) -> asyncio.Lock:
+        return asyncio.Lock()
 
     @property
     def has_requests(self) -> bool:
         return self._current is not None or bool(self._ahead)
 
     @property
-    def fetched_to(self) -> int:
-        """The end of the ranges that a worker is fetching from the storage for it; 0 if there are none."""
+    def requested_to(self) -> int:
+        """The end of its requests; 0 if it has none."""
         last = self._ahead[-1] if self._ahead else self._current
-        return _end(last) if last is not None and last.is_window else 0
-
-    def continue_run(self, start: int, position: int) -> None:
-        """Begin at a position, for a caller that has read from `start` to there by other means."""
-        self._run_start = self._sought_to = start
-        self._reached, self.has_jumped = position, start > 0
+        return 0 if last is None else _end(last)
 
     def plan_hit(self, position: int, needed_bytes: int) -> tuple[int, bool]:
-        """Return how far to ask for cached bytes (0: not at all), and whether in a stream; call `note_hit` then."""
+        """Return how far to ask for cached bytes (0: not at all), and whether in a stream; from any thread."""
+        run, sources = self.run, self._sources
         if self._current is not None or self._ahead:
             return 0, False
-        if position != self._reached:
-            self._note_move(position)
-        sources = self._sources
-        block, needed_to = sources.block_at(position), max(position + needed_bytes, self.expected_to)
-        end = block.offset + block.length
-        if block.locations and not sources.is_cached(end, end + 1) and not self._is_early(position):
+        if position != run.reached:
+            self._seek(position)
+        block, needed_to = sources.block_at(position), max(position + needed_bytes, run.expected_to)
+        end, ahead_bytes = block.offset + block.length, self._wanted_bytes(is_cached=True)
+        if position < run.limit < end:
+            end = run.limit
+        elif block.locations and needed_to + ahead_bytes > end and not sources.is_cached(end, end + 1):
             return 0, False  # the next block has to be requested ahead
-        if position < self.limit:
-            end = min(end, self.limit)
         if not block.locations:  # the pages that an earlier reader has left reach at least so far
-            return min(end, needed_to + self._proven_bytes(position) // (2 * SHARE_AFTER_JUMP)), False
-        if not self._is_early(position):
-            return end, True
-        if self.expected_to > position:
-            return min(end, needed_to), True
-        return min(end, max(needed_to, position + max(SPAN_BYTES, CACHED_GROWTH * self._proven_bytes(position)))), False
-
-    def note_hit(self, end: int) -> None:
-        self._reached = end
-
-    def current_at(self, position: int) -> BlockRead | None:
-        """Return the current read if it continues at a position."""
-        read = self._current
-        return read if read is not None and read.block.offset + read.offset == position else None
-
-    async def read_at(self, position: int, count: int) -> BlockRead:
-        """Return a read from a position, of which the caller needs `count` bytes; `end` it when it is done."""
-        read = self.current_at(position)
-        if read is None:
-            self._note_move(position)
-        self._plan(position, position + count)
-        if read is None:
-            read = await self._start(position)
-        if self._horizon > _end(self._ahead[-1] if self._ahead else read) and self._sources.is_distant:
-            await self._request_ahead(read)
-        return read
+            return min(end, needed_to + (position - run.sought_to) // (2 * SHARE_AFTER_JUMP)), False
+        # A stream that is abandoned costs its link, so it has to save a request at least.
+        is_streamed = ahead_bytes >= max(needed_bytes, REQUEST_BYTES_MIN) or run.expected_to > position
+        return min(end, max(needed_to + ahead_bytes, position + SPAN_BYTES)), is_streamed
 
     async def fill(self, position: int, view: memoryview, needed_bytes: int) -> int:
         """Fill `view` from a position, as far as one request reaches; return the number of bytes."""
-        read = await self.read_at(position, needed_bytes)
-        count = await read.read_into(view)
-        if read.is_done:
-            await self.end(read)
-        return count
+        return await self.take(position, needed_bytes, lambda read: read.read_into(view))
 
-    async def take(self, position: int, count: int) -> bytes | memoryview:
-        """Return `count` bytes from a position. They are copied only if they have arrived in several pieces."""
-        pieces, end = [], position + count
-        while position < end:
-            read = await self.read_at(position, end - position)
-            pieces.append(await read.read(end - position))
-            position += len(pieces[-1])
+    async def take(self, position: int, needed_bytes: int, receive: Callable[[BlockRead], Awaitable[_T]]) -> _T:
+        """Return what `receive` takes from the request at a position."""
+        self.used_s, read = math.inf, self._current
+        try:
+            if position != self.run.reached:
+                self._seek(position)
+            self._plan(position + needed_bytes)
+            if read is None or _position(read) != position:
+                read = await self._start(position)
+            if self._horizon > self.requested_to and self._sources.is_distant:
+                await self._request_ahead(read)
+            result = await receive(read)
+            self.run.reached = _position(read)
             if read.is_done:
+                self._current = None
+                if self.run.reached >= self._horizon and not self._ahead:
+                    UNREAD.release(self)
                 # A worker commits what it has fetched before it ends a stream; otherwise that is only a round trip.
-                await self.end(read, waits=not (self.has_jumped and read.block.locations))
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+                if not (self.run.sought_to and read.block.locations and self._file.context.in_background(read.close())):
+                    await read.close()
+            return result
+        finally:
+            self.used_s = monotonic()
 
-    async def end(self, read: BlockRead, *, waits: bool = True) -> None:
-        self._current, self._reached = None, _position(read)
-        if waits or not self._sources.in_background(read.close()):
-            await read.close()
+    def give_way(self) -> None:
+        with suppress(RuntimeError):  # the loop has ended
+            self._file.context.loop.call_soon_threadsafe(self.abandon)
 
-    async def close(self) -> None:
-        ahead, self._ahead = self._ahead, ()
-        for read in ahead:
-            await read.abort()
-        if self._current is not None:
-            await self.end(self._current)
+    def abandon(self) -> None:
+        """End the requests unless they are being read. The run has to earn them again, or it would soon lose more."""
+        if self.used_s != math.inf and not self.users:
+            UNREAD.release(self)
+            if self.has_requests:
+                self.run.start = self.run.reached
+                self._file.context.in_background(self.close())
 
-    def _note_move(self, position: int) -> None:
+    def close(self) -> Coroutine[Any, Any, None]:
+        """Give up the requests at once, and return the work of ending them."""
+        current, ahead = self._current, self._ahead
+        self._current, self._ahead, self._needed_to, self._horizon = None, (), 0, 0
+        UNREAD.release(self)
+
+        async def end() -> None:
+            for read in ahead:
+                await read.abort()
+            if current is not None:
+                await current.close()
+
+        return end()
+
+    def _seek(self, position: int) -> None:
         """Begin a new run, unless the reader has only skipped bytes that are cached, or requested anyway."""
-        current, sources = self._current, self._sources
-        reached = self._reached if current is None else _position(current)
-        last = self._ahead[-1] if self._ahead else current
-        if position != reached:
-            self._sought_to = position
-        is_requested = last is not None and position < _end(last)
-        if position == reached or (position > reached and (is_requested or sources.is_cached(reached, position))):
-            self._run_start += position - reached
-        else:
-            self._run_start, self.has_jumped = position, True
+        reached = self.run.reached
+        is_skip = position > reached and (position < self.requested_to or self._sources.is_cached(reached, position))
+        self.run.seek(position, is_jump=not is_skip)
+        if not is_skip:
             self._needed_to = self._horizon = 0
-        self._reached = position
 
-    def _plan(self, position: int, needed_to: int) -> None:
-        """Move the horizon if the caller needs more than before."""
+    def _wanted_bytes(self, *, is_cached: bool) -> int:
         length = self._sources.status.length
-        needed_to = min(max(needed_to, self.expected_to), length)
+        if not self.run.reached and length <= SMALL_FILE_BYTES_MAX and self._sources.is_caching:
+            return length
+        return self.run.ahead_bytes(is_cached=is_cached)
+
+    def _plan(self, needed_to: int) -> None:
+        """Move the horizon if the caller needs more than before."""
+        run, sources, coverage = self.run, self._sources, self._file.coverage
+        needed_to = min(max(needed_to, run.expected_to), sources.status.length)
         if needed_to <= self._needed_to:
             return
-        allowed = ahead_bytes(position - self._run_start, self.callers_ahead_bytes, has_jumped=self.has_jumped)
-        if not (position or self._is_positioned) and length <= SMALL_FILE_BYTES_MAX and self._sources.is_caching:
-            allowed = length
+        begin, end = max(run.reached, self._needed_to), min(sources.status.length, run.limit)
+        allowed = self._wanted_bytes(is_cached=False)
         horizon = needed_to + allowed
         if allowed >= REQUEST_BYTES_MIN:
             horizon += -horizon % SPAN_BYTES
-        begin = max(self._sought_to, self._needed_to)
-        self._needed_to, self._allowed_bytes = needed_to, allowed
-        self._horizon = max(needed_to, min(horizon, length, self.limit))
-        if not self._is_positioned and (coverage := self._sources.coverage) is not None:
-            self._plan_by(coverage, begin)
-
-    def _plan_by(self, coverage: Coverage, begin: int) -> None:
-        """Fit the horizon to what is known of the whole file, and record the needed bytes from `begin` on."""
-        sources, needed_to = self._sources, self._needed_to
-        if self.has_jumped:
-            self._unread_to = max(needed_to, coverage.unread_to(begin))
+        if coverage is not None and run.has_jumped:
             # Bytes that a worker has fetched ahead cost the storage nothing more, and a longer request saves calls.
-            run_bytes = needed_to - self._sought_to
-            free_to = min(coverage.requested_to(needed_to), needed_to + run_bytes, self.limit)
-            self._horizon = min(max(self._horizon, free_to), self._unread_to)
-        if self._horizon > needed_to and sources.fetches_pages(sources.block_at(needed_to)):
+            horizon = max(horizon, min(coverage.requested_to(needed_to), 2 * needed_to - run.sought_to))
+            end = min(end, coverage.unread_to(begin))
+        wanted = granted = max(0, min(horizon, end) - needed_to)
+        if wanted > GRANTED_BYTES_MIN:
+            granted = UNREAD.claim(self, wanted, monotonic(), self.requested_to - needed_to)
+        self._needed_to, self._horizon = needed_to, needed_to + granted
+        self._allowed_bytes = allowed if granted == wanted else granted
+        if coverage is not None and granted and sources.fetches_pages(sources.block_at(needed_to)):
             coverage.note_ahead(needed_to, self._horizon)
-        sources.note_read(begin, needed_to, may_fetch_around=self.has_jumped and self.limit == NEVER)
+        self._file.note_read(begin, needed_to, may_fetch_around=run.has_jumped and run.limit == NEVER)
 
     async def _start(self, position: int) -> BlockRead:
         """Replace the current read by one from a position."""
@@ -242,43 +332,23 @@ class ReadAhead:
         return read
 
     def _window(self, position: int, end: int) -> BlockRead:
-        """Return a read within one block: up to `end` if the storage is asked for its bytes, else up to the limit."""
-        read = self._sources.read_at(position)
-        read.is_positioned = self._is_positioned
-        if self._is_positioned or self._sources.fetches_pages(read.block):
-            read.end, read.is_window = min(read.end, end - read.block.offset), True
-            return read
-        for limit in (self.limit, self._unread_to):
-            if position < limit:
-                read.end = min(read.end, limit - read.block.offset)
-        if self._may_stop_soon(read, position):
-            end = max(self._needed_to, position + max(SPAN_BYTES, CACHED_GROWTH * self._proven_bytes(position)))
-            read.end = min(read.end, end - read.block.offset)
+        """Return a read within one block, up to `end` where the worker allows that."""
+        read, limit = self._sources.read_at(position), self.run.limit
+        read.is_positioned = self.is_positioned
+        read.is_window = self.is_positioned or self._sources.fetches_pages(read.block)
+        if read.block.locations:
+            end = max(position + SPAN_BYTES, min(end, self._needed_to + self._wanted_bytes(is_cached=True)))
+        elif not read.is_window:
+            end = NEVER  # such a worker caches only a block that one request reads whole
+        read.end = min(read.end, (min(end, limit) if position < limit else end) - read.block.offset)
         return read
-
-    def _proven_bytes(self, position: int) -> int:
-        """Return how much the reader has gone on in order since its last seek, less its own read-ahead."""
-        return max(0, position - self._sought_to - self.callers_ahead_bytes)
-
-    def _is_early(self, position: int) -> bool:
-        if self._sought_to:
-            return self._proven_bytes(position) < STREAMED_AFTER_BYTES
-        return not position and self._sources.status.length > STREAMED_FILE_BYTES_MAX
-
-    def _may_stop_soon(self, read: BlockRead, position: int) -> bool:
-        """Return whether a worker would send a cached block to a reader that has not yet gone on in order."""
-        sources = self._sources
-        if not self._is_early(position) or not read.block.locations or read.block.offset in sources.files.by_offset:
-            return False
-        return not sources.can_open_at(position)
 
     async def _request_ahead(self, current: BlockRead) -> None:
         """Request the next ranges, once half of the read-ahead is used up."""
         sources = self._sources
         next_block_end = current.block.offset + 2 * sources.status.block_size_bytes
         while len(self._ahead) < REQUESTS_MAX:
-            position = _end(self._ahead[-1] if self._ahead else current)
-            end = min(self._horizon, next_block_end)
+            position, end = self.requested_to, min(self._horizon, next_block_end)
             is_wide = self._allowed_bytes >= REQUEST_BYTES_MIN
             if position >= min(end, self._needed_to + (self._allowed_bytes // 2 if is_wide else 0)):
                 return
@@ -290,6 +360,11 @@ class ReadAhead:
             if not isinstance(current.source, WorkerSource):
                 return
             read = self._window(position, end)
-            if not await sources.open_ahead(read):
+            try:
+                if not is_cold(source := await sources.choose(read)):
+                    return
+                source.is_ahead = True
+                await read.open_only(source)
+            except AlluxioError:  # the read that needs these bytes fails over, or raises it
                 return
             self._ahead += (read,)

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import threading
 from typing import Protocol
+from weakref import ref
 
 from pyalluxio.portable import at_fork
 
@@ -40,14 +41,14 @@ class UnreadBudget:
 
     def reset(self) -> None:
         """Forget all readers, as a forked child must."""
-        self._claims: dict[Reader, int] = {}
+        self._claims: dict[ref[Reader], int] = {}
         self._lock = threading.Lock()
 
     def claim(self, reader: Reader, wanted_bytes: int, now_s: float, requested_bytes: int = 0) -> int:
         """Return how far a reader may be ahead from now on. Its earlier `requested_bytes` count until they are read."""
         with self._lock:
-            others = self._claims.copy()  # `release` takes no lock, since finalizers call it
-            others.pop(reader, None)
+            claims = self._claims.copy()  # finalizers remove theirs without the lock
+            others = {other: size for key, size in claims.items() if (other := key()) and other is not reader}
             resting = [other for other in others if now_s - other.used_s >= RESTING_AFTER_S]
             share = min(wanted_bytes, self.bytes_max // (len(others) - len(resting) + 1))
             free, yielding = self.bytes_max - sum(others.values()), []
@@ -58,14 +59,14 @@ class UnreadBudget:
                 self.release(other)
                 yielding.append(other)
             granted = max(min(share, free), min(wanted_bytes, GRANTED_BYTES_MIN))
-            self._claims[reader] = max(granted, requested_bytes)
+            self._claims[ref(reader, lambda key: self._claims.pop(key, None))] = max(granted, requested_bytes)
         for other in yielding:
             other.give_way()
         return granted
 
     def release(self, reader: Reader) -> None:
         """Record that a reader has no requests left."""
-        self._claims.pop(reader, None)
+        self._claims.pop(ref(reader), None)
 
 
 UNREAD = UnreadBudget(UNREAD_BYTES_MAX)

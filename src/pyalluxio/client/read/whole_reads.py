@@ -1,7 +1,7 @@
 """Learns which kinds of files a program reads whole, although in steps. Pure.
 
 A reader of `.npz` takes the start of a file, its end, and then the rest; others read in small pieces. Each step would
-wait for the storage, since no single file proves enough for read-ahead (`read_ahead.py`). The files before it do: if
+wait for the storage, since no single file proves enough for read-ahead (`file_pattern.py`). The files before it do: if
 they were read whole, the first request for this one has its worker fetch all of it (`worker/rpc/fetched_ahead.py`).
 
 Rule 1: a file that was read whole in several requests earns a quarter of its length for the files of its kind.
@@ -11,9 +11,10 @@ Rule 3: a file that is closed with a part unread takes all that was earned.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
-from pyalluxio.client.read.coverage import Ranges
+from pyalluxio.client.read.file_pattern import Ranges
 
 EARNED_SHARE = 4
 EARNED_BYTES_MAX = 64 << 20
@@ -28,10 +29,12 @@ class _Kind:
 
 
 class SteppedRead:
-    """The requests for one open file, whose only block is not cached."""
+    """The requests for one open file that is not cached. `on_fetched` is called once all of it has been received."""
 
-    def __init__(self, kind: _Kind, length_bytes: int) -> None:
-        self._kind = kind
+    on_fetched: Callable[[], None] | None = None
+
+    def __init__(self, length_bytes: int, kind: _Kind | None = None) -> None:
+        self._kind = kind or _Kind()
         self._length_bytes = length_bytes
         self._received = Ranges()
         self._request_count = self._paid_bytes = 0
@@ -54,6 +57,9 @@ class SteppedRead:
             self._is_whole = True
             earned_bytes = length // EARNED_SHARE if self._request_count > 1 else 0
             kind.earned_bytes = min(EARNED_BYTES_MAX, kind.earned_bytes + self._paid_bytes + earned_bytes)
+        if self.on_fetched is not None and self._received.total_bytes >= length:
+            on_fetched, self.on_fetched = self.on_fetched, None
+            on_fetched()
 
     def close(self) -> None:
         """Record that the reader has all that it wants."""
@@ -74,4 +80,4 @@ class WholeReads:
         kind = self._kinds[key] = self._kinds.pop(key, _Kind())
         if len(self._kinds) > KINDS_MAX:
             del self._kinds[next(iter(self._kinds))]
-        return SteppedRead(kind, length_bytes)
+        return SteppedRead(length_bytes, kind)

@@ -13,7 +13,7 @@ import logging
 from collections.abc import Coroutine
 from typing import Any
 
-from pyalluxio.client.read.coverage import Ranges
+from pyalluxio.client.read.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, Unavailable
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Fetched

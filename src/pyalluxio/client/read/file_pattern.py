@@ -1,24 +1,34 @@
-"""Which parts of a large file have been read, and whether its readers are on their way to all of it, in any order.
+"""Predicts which ranges of a file will be read next. Pure: `read_ahead.py` requests them.
+
+A `Run` is what a reader has read in order. It earns the read-ahead, for cached blocks as for others:
+
+Rule 1: a reader that began at the start and has never jumped probably wants the whole file, and gets a multiple of its
+        run. Any other gets a quarter of it, so the columns of a table or the layers of a model waste at most that.
 
 A loader takes a model's tensors by layer, while the file has them by name. It jumps every few megabytes, so no run
-earns any read-ahead (`read_ahead.py`), and yet it reads every byte. Such readers are *dense*:
+earns much, and yet it reads every byte. The `Coverage` of a large file shows that such readers are *dense*:
 
     dense    ████░░██████████░░░░████████░░░░░░░░░░░░░░░░      the pieces meet, and fill the regions that they are in
     sparse   █░░░░░░░█░░█░░░░░░░░█░░█░░░░░░░░█░░█░░░░░░░█      columns of a table, a header, or one slice
 
-Rule 1: readers are dense if they have read half of the regions that they have touched, and large pieces have met twice.
+Rule 2: readers are dense if they have read half of the regions that they have touched, and large pieces have met twice.
         Pieces meet if a read closes the gap before an earlier one, or continues where another reader has ended.
-Rule 2: the unread bytes around a dense reader are fetched, the nearest first, and more after it than before it.
-Rule 3: what was fetched ahead and is still unread stays below half of what was read. So a wrong guess ends by itself.
+Rule 3: the unread bytes around a dense reader are fetched, the nearest first, and more after it than before it.
+Rule 4: what was fetched ahead and is still unread stays below half of what was read. So a wrong guess ends by itself.
         Distant bytes only get a quarter: they may wait long for their reader, who needs the rest after its next jump.
-
-Pure: `file_sources.py` sends the requests. Their bytes wait in the workers' cache, and take no memory here.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
+
+GROWTH, SHARE_AFTER_JUMP = 8, 4
+AHEAD_BYTES_MAX = 128 << 20
+# Up to this much, read-ahead grows quickly after a jump, too: small reads would each wait for the storage.
+SMALL_AHEAD_BYTES_MAX = 256 << 10
+FIRST_REQUEST_BYTES_MAX = 1 << 20
+NEVER = 1 << 63
 
 # A shorter file has been read for the most part before its readers could prove anything.
 FILE_BYTES_MIN = 64 << 20
@@ -29,6 +39,35 @@ CELL_BYTES = 8 << 20
 NEAR_CELLS, DISTANT_CELLS = (0, 1, -1, -2, 2), (3, -3, 4, -4, 5, 6, 7, 8, 9, 10)
 # Reads that would begin a further range are left out, which makes readers look sparser.
 RANGES_MAX = 4096
+
+
+class Run:
+    """The reads from `start` on. Short seeks forward do not end it, but they move `sought_to`."""
+
+    expected_to = 0  # the caller has announced that it reads on to here
+    limit = NEVER  # and no further
+    callers_ahead_bytes = 0  # how far the caller's own read-ahead may reach, which proves nothing
+
+    def __init__(self, start: int) -> None:
+        self.start = self.sought_to = self.reached = start
+        self.has_jumped = start > 0
+
+    def seek(self, position: int, *, is_jump: bool) -> None:
+        """Go on at another position. Skipped bytes earn nothing."""
+        self.start = position if is_jump else self.start + position - self.reached
+        self.sought_to = self.reached = position
+        self.has_jumped |= is_jump
+
+    def ahead_bytes(self, *, is_cached: bool) -> int:
+        """Return how much to request beyond the next read. In a cached block, every seek ends the run."""
+        start, has_jumped = (self.sought_to, self.sought_to > 0) if is_cached else (self.start, self.has_jumped)
+        run_bytes = self.reached - start
+        if run_bytes <= min(self.callers_ahead_bytes, FIRST_REQUEST_BYTES_MAX):
+            return 0
+        if not has_jumped:
+            return min(AHEAD_BYTES_MAX, run_bytes * GROWTH)
+        share = max(run_bytes // SHARE_AFTER_JUMP, min(run_bytes, SMALL_AHEAD_BYTES_MAX))
+        return min(AHEAD_BYTES_MAX, max(0, share - self.callers_ahead_bytes))
 
 
 class Ranges:

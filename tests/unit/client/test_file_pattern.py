@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from pyalluxio.client.read import coverage
-from pyalluxio.client.read.coverage import Coverage, Ranges
+from pyalluxio.client.read import file_pattern
+from pyalluxio.client.read.file_pattern import Coverage, Ranges
 
 MB = 1 << 20
 FILE_MB = 2000
@@ -98,8 +98,8 @@ def test_ranges_are_a_set_of_bytes() -> None:
 def test_scattered_reads_take_bounded_memory() -> None:
     """A database keeps its file open for months."""
     ranges = Ranges()
-    for number in range(2 * coverage.RANGES_MAX):
+    for number in range(2 * file_pattern.RANGES_MAX):
         ranges.add(10 * number, 10 * number + 1)
-    assert ranges.total_bytes == coverage.RANGES_MAX
+    assert ranges.total_bytes == file_pattern.RANGES_MAX
     ranges.add(0, 11)
     assert ranges.around(5) == range(11)
