@@ -15,6 +15,7 @@ from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.rpc import (
     block_service,
     configuration_service,
+    fetched_object_service,
     journal_admin_service,
     meta_service,
     metrics_service,
@@ -60,6 +61,7 @@ SERVED: dict[str, tuple[str, type]] = {
     holds.SERVICE: ("the leading master", hold_service.HoldService),
     quota_service.SERVICE: ("the leading master", quota_service.QuotaService),
     quota_service.WORKER_SERVICE: ("the leading master", quota_service.ShareService),
+    fetched_object_service.SERVICE: ("the leading master", fetched_object_service.FetchedObjectService),
     storage_limit_service.SERVICE: ("the leading master", storage_limit_service.StorageLimitService),
     worker_service.BLOCK_LINKS: ("workers", worker_service.BlockWorkerService),
     worker_service.SMALL_BLOCKS: ("workers", worker_service.BlockWorkerService),

@@ -58,6 +58,7 @@ async def use_both_libraries(s3: S3Server, endpoint: str, scheme: str = "s3") ->
     try:
         assert await store.checksums("/f") is not None
         assert await store.read("/f", 0, 9) == b"data"
+        assert (await store.open_described("/f", 0, 4))[1] or "ALL_PROXY" in os.environ
     finally:
         await store.close()
 
@@ -96,6 +97,8 @@ async def test_another_authority_is_not_trusted(s3: S3Server, odd: OddService, t
         await store.list("/")
     with pytest.raises(AlluxioError):
         await store.read("/f", 0, 9)
+    with pytest.raises(AlluxioError):
+        await store.open_described("/f", 0, 9)
     await store.close()
     assert not odd.requests
 

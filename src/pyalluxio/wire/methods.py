@@ -43,6 +43,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.block.SmallBlockService": "small_block",
     "pyalluxio.copy.CopyService": "copy",
     "pyalluxio.process.ProcessService": "process",
+    "pyalluxio.storage.FetchedObjectService": "fetched_object",
     "pyalluxio.storage.StorageLimitService": "storage_limit",
     "pyalluxio.quota.QuotaService": "quota",
     "pyalluxio.quota.ShareService": "quota",

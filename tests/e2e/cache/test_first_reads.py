@@ -6,6 +6,8 @@ import random
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from hashlib import md5
 from pathlib import Path
 from typing import Any
 
@@ -14,10 +16,13 @@ import pytest
 
 from pyalluxio.client import ownership
 from pyalluxio.errors import NotFound, PermissionDenied
+from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE
 from pyalluxio.wire.blocks.small_blocks import FIRST_READS, SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
+from pyalluxio.wire.gen.fetched_object_pb2 import ReportAttributesRequest
 from pyalluxio.wire.gen.first_read_pb2 import LookUpRequest
 from pyalluxio.wire.methods import method
+from pyalluxio.worker.masters.master_link import FETCHED_OBJECTS
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.bucket_front import Front
 from tests.support.scale import sample
@@ -113,6 +118,70 @@ def test_files_in_unknown_folders_take_one_request_each(front: Front, interface:
     wait_until_cached_at_owners(front, keys)
     assert list(map(read, keys)) == [key.encode() for key in keys]
     assert sorted(front.requests()) == [f"GET {key}" for key in keys]
+
+
+DESCRIBED = {"ContentType": "text/csv", "CacheControl": "max-age=5", "Metadata": {"by": "ann"}, "Expires": "2037-10-21"}
+
+
+def attributes_at(s3: Any, front: Front, key: str) -> dict[str, Any]:
+    reply = s3.get_object(Bucket=front.name, Key=key, Range="bytes=0-3")
+    reply["Body"].read()
+    return {name: reply.get(name) for name in (*DESCRIBED, "TagCount")}
+
+
+@pytest.mark.parametrize("way", ["load", "first-read", "listed", "prefetch", "pages"])
+def test_the_get_that_caches_a_file_brings_its_attributes(front: Front, way: str) -> None:
+    """The endpoint's first epoch over a loaded data set would wait for a HEAD for each file."""
+    fs, folder = front.fs, f"/{front.name}/described/{way}"
+    keys, paths = zip(*((f"described/{way}/{name}", f"{folder}/{name}") for name in "cab"), strict=True)
+    for key in keys:
+        body = bytes(9 << 20 if way == "pages" else 100)
+        front.service.client.put_object(Bucket=front.name, Key=key, Body=body, **DESCRIBED)
+    if way != "first-read":
+        fs.list_status(folder)
+    front.requests()
+    if way == "load":
+        fs.jobs.ended(fs.jobs.load(folder))
+    else:
+        with fs.prefetch(paths if way == "prefetch" else ()):
+            for path in () if way == "prefetch" else paths:
+                with fs.open(path, "rb") as file:
+                    assert file.read(4) == bytes(4)
+            wait_until(lambda: all(AS_OF in fs.get_status(path).xattr for path in paths), what="the attributes")
+    for key in keys:
+        assert attributes_at(front.s3, front, key) == attributes_at(front.service.client, front, key)
+    requests = [each for each in front.requests() if not each.startswith("LIST")]
+    assert sorted(requests) == sorted(f"GET {key}" for key in keys)
+
+
+def test_a_loaded_object_keeps_its_tags(front: Front) -> None:
+    front.service.client.put_object(Bucket=front.name, Key="tagged/f", Body=b"data", Tagging="a=1&b=2", **DESCRIBED)
+    front.recorder.change(  # as Amazon does
+        lambda request: request.target.endswith("/tagged/f"),
+        lambda _, answer: replace(answer, headers={**answer.headers, "x-amz-tagging-count": "2"}),
+    )
+    front.fs.jobs.ended(front.fs.jobs.load(f"/{front.name}/tagged"))
+    assert attributes_at(front.s3, front, "tagged/f")["TagCount"] == 2
+
+
+async def test_reported_attributes_only_count_for_their_version_and_replace_none(front: Front) -> None:
+    store(front, [f"reported/{name}" for name in "abc"])
+    files = sorted(front.fs.list_status(f"/{front.name}/reported"), key=lambda file: file.path)
+    request = ReportAttributesRequest()
+    for file in files:
+        etag = md5(f"reported/{file.name}".encode(), usedforsecurity=False).hexdigest()
+        request.objects.add(fileId=file.file_id, mountId=file.mount_id, ufsPath=file.ufs_path, contentHash=etag)
+    request.objects[1].contentHash = "another version"
+    request.objects[2].ufsPath = files[0].ufs_path
+    request.objects.add(fileId=1 << 50)
+    channel = Channel(front.servers.address, ChannelOptions(user="root"))
+    for content_type in (b"first/type", b"second/type"):
+        for each in request.objects:
+            each.xattr.update({CONTENT_TYPE: content_type, "other": b"1"})
+        await channel.unary(method(FETCHED_OBJECTS, "ReportAttributes"), request, 30)
+    await channel.close()
+    kept = [front.fs.get_status(file.path).xattr for file in files]
+    assert [each.get(CONTENT_TYPE) for each in kept] == [b"first/type", None, None] and "other" not in kept[0]
 
 
 def test_files_that_were_just_read_can_be_freed(front: Front) -> None:

@@ -45,6 +45,7 @@ class Front:
             for each in seen
             if each.path.startswith(f"/{self.name}") and ".alluxio_probe" not in each.target
             if each.query.get("prefix") != ".alluxio_ufs_persistence/" and "acl" not in each.query
+            if not each.query.get("prefix", "").startswith(".alluxio_ufs_blocks.")
         ]
 
     def changes(self) -> list[str]:

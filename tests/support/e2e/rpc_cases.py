@@ -134,6 +134,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
         },
+        "FetchedObjectService": {"ReportAttributes": refused()},
         "StorageLimitService": {"TakeAllowance": refused()},
         "QuotaService": {
             "SetQuota": refused(quota={"holder": {"kind": "USER", "name": "alice"}, "cachedBytes": 1}),

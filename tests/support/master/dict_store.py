@@ -111,13 +111,14 @@ class DictTx:
         next_id = inodes.pop().id if len(inodes) > count else None
         return [inode for inode in inodes if inode.persistence_state != PERSISTED], next_id
 
-    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str, int]], attribute: str) -> int:
         count, edges = 0, self.scan(EDGES, (directory_id, after + "\0"), (directory_id + 1, ""))
         for file, ((_, name), child_id) in zip(files, edges, strict=False):
             inode = cast(Inode, self.get(INODES, child_id))
-            if (name, inode.ufs_fingerprint) != file or inode.persistence_state != PERSISTED:
+            if (name, inode.ufs_fingerprint) != file[:2] or inode.persistence_state != PERSISTED:
                 break
-            if attribute in (inode.xattr or ()):
+            as_of = (inode.xattr or {}).get(attribute)
+            if as_of is not None and not (as_of.isdigit() and int(as_of) >= file[2]):
                 break
             count += 1
         return count

@@ -20,6 +20,7 @@ from pyalluxio.errors import (
     UfsFileDoesNotExist,
 )
 from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, MkdirOptions, Ufs
+from pyalluxio.ufs.attributes import Attributes, as_xattr
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from tests.support.storage.memory_ufs import MemoryUfs
 from tests.support.storage.s3_server import S3Server
@@ -432,3 +433,16 @@ class S3Contract(UfsContract):
         store = ufs.open(root, s3.options)
         yield store
         await store.close()
+
+    async def test_a_read_shows_the_same_attributes_as_a_head(self, store: Ufs, root: str) -> None:
+        """A wrong signature would go unnoticed otherwise, since obstore then repeats the request."""
+        assert isinstance(store, ObjectUfs)
+        headers = {"content-type": "text/csv", "expires": "Wed, 21 Oct 2037 07:28:00 GMT"}
+        path = f"{root}/a b+c/%2F=ü~&?#"
+        await store.write(path, b"0123", CreateOptions(xattr=as_xattr(Attributes(headers, {"made-by": "ann"}))))
+        status = await store.describe(path)
+        for length in (3, 1 << 30):
+            reader, described = await store.open_described(path, 1, length)
+            assert status and described and described.attributes and await reader.read(9) == b"123"
+            assert (as_xattr(described.attributes), reader.content_hash) == (status.xattr, status.content_hash)
+            await reader.close()

@@ -86,7 +86,7 @@ class Bucket:
 async def bucket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Bucket]:
     opened = UfsBlocks.open
 
-    async def open_range(self: UfsBlocks, *where: Any) -> UfsBlockReader:
+    async def open_range(self: UfsBlocks, *where: Any, **_: Any) -> UfsBlockReader:
         made.requested.append(where[3])
         made.ranges.append((where[3], where[3] + where[4]))
         await made.answers.wait()

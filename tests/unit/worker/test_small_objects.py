@@ -56,7 +56,7 @@ class Site:
 async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Site]:
     made, opened = Site(), UfsBlocks.open
 
-    async def open_range(self: UfsBlocks, *where: Any) -> Any:
+    async def open_range(self: UfsBlocks, *where: Any, **_: Any) -> Any:
         await made.request()
         return await opened(self, *where)
 

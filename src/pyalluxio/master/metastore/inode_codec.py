@@ -103,9 +103,12 @@ def may_be_unpersisted(data: bytes) -> bool:
     return _UNPERSISTED.search(data) is not None
 
 
-def is_persisted_as(data: bytes, fingerprint: str) -> bool:
-    """Return whether a record is that of a persisted inode with this fingerprint, without making the inode."""
+def is_persisted_as(data: bytes, fingerprint: str, attribute: str, time_ms: int) -> bool:
+    """Return whether a record counts for `View.count_stored`, without making the inode."""
     record = InodeRecord.FromString(data)
+    as_of = record.xAttr.get(attribute) if attribute.encode() in data else None
+    if as_of is not None and not (as_of.isdigit() and len(as_of) < 20 and int(as_of) >= time_ms):
+        return False
     return record.ufs_fingerprint == fingerprint and record.persistence_state == PERSISTED
 
 

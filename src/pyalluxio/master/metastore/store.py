@@ -359,18 +359,18 @@ class LmdbReadTx:
                     inodes.append(inode)
         return inodes, None
 
-    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
-        head, last, unwanted = CODECS[INODES.name].key(directory_id), after.encode(), attribute.encode()
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str, int]], attribute: str) -> int:
+        head, last = CODECS[INODES.name].key(directory_id), after.encode()
         get, inodes, count = self._transaction.get, self._databases[INODES.name], 0
         with self._transaction.cursor(db=self._databases[EDGES.name]) as cursor:
             # The keys of long names are truncated, so they never match.
             if len(last) > TEXT_BYTES_MAX or not cursor.set_key(head + last) or not cursor.next():
                 return 0
-            for (name, fingerprint), (key, child) in zip(files, cursor.iternext(), strict=False):
+            for (name, fingerprint, time_ms), (key, child) in zip(files, cursor.iternext(), strict=False):
                 if key != head + name.encode(errors="surrogatepass"):
                     break
                 record = get(child[:8], None, inodes)
-                if record is None or unwanted in record or not is_persisted_as(record, fingerprint):
+                if record is None or not is_persisted_as(record, fingerprint, attribute, time_ms):
                     break
                 count += 1
         return count

@@ -194,11 +194,11 @@ class _Comparison:
         ):
             return 0
 
-        def files() -> Iterator[tuple[str, str]]:
+        def files() -> Iterator[tuple[str, str, int]]:
             for at, status in found[first : first + count_max]:
                 if status.is_directory or not status.fingerprint or at != above + status.name:
                     return
-                yield status.name, status.fingerprint
+                yield status.name, status.fingerprint, status.last_modified_ms or 0
 
         count = cast(View, context.tx).count_stored(file.parent_id, file.name, files(), AS_OF)
         if count:

@@ -155,13 +155,13 @@ class View(ReadTx, Protocol):
         It costs about as much as reading `count` inodes, and skips persisted ones much faster than a scan does.
         """
 
-    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str]], attribute: str) -> int:
+    def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str, int]], attribute: str) -> int:
         """Return how many of the children behind the name `after` are these `files`, in this order, and persisted.
 
         It is several times as fast as reading them, and may stop early.
 
-        files      names and fingerprints
-        attribute  an extended attribute that the files must not have
+        files      names, fingerprints and times
+        attribute  an extended attribute that a file may only have with a time in it, its own or a later one
         """
 
     def __enter__(self) -> View: ...

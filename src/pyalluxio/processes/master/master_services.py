@@ -31,6 +31,7 @@ from pyalluxio.master.metastore import snapshot_fetch
 from pyalluxio.master.ops.credentials import LIFETIME_MAX
 from pyalluxio.master.rpc import (
     configuration_service,
+    fetched_object_service,
     journal_admin_service,
     meta_service,
     metrics_service,
@@ -166,6 +167,7 @@ def handlers(parts: Parts) -> list[Handler]:
     auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX), stop_journal_to)
     limits = StorageLimitService(master.file_system, lambda: len(blocks.registry.in_state(WorkerState.LIVE)))
     of_the_leader = [
+        *of_workers(fetched_object_service.SERVICE, fetched_object_service.FetchedObjectService(files)),
         *of_workers(storage_limit_service.SERVICE, limits),
         *of_workers(file_worker_service.SERVICE, workers),
         # For job workers, which also get the credentials of mounts.

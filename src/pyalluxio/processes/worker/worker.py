@@ -93,6 +93,7 @@ from pyalluxio.worker.rpc.write_stream import WriteStreams
 from pyalluxio.worker.serving.hit_sharing import SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.status import WorkerStatus
+from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -212,7 +213,10 @@ async def _serve(conf: Configuration) -> None:
         peers = Peers(link, lambda: reporting.worker_id, channel_options(conf, streaming=True))
         on_exit.push_async_callback(peers.close)
         spares = SpareReplicas(blocks.store, peers, conf.size_bytes("alluxio.worker.block.hot.read.rate"))
-        service, cache_requests = _service(conf, link, blocks, mounts, reporting, metrics, address, peers, spares)
+        attributes = FetchedAttributes(link.report_attributes)
+        service, cache_requests = _service(
+            conf, link, blocks, mounts, reporting, metrics, address, peers, spares, attributes
+        )
         on_exit.push_async_callback(service.writes.head_starts.close)
         on_exit.push_async_callback(service.reads.fetches.close)
         cache_requests.start()
@@ -322,6 +326,7 @@ async def _serve(conf: Configuration) -> None:
             scrub.run(),
             history.run(),
             spares.run(),
+            attributes.run(),
             lengths.run(),
             lengths.run_found(),
             give_back_when_quiet(),
@@ -418,8 +423,12 @@ def _service(
     address: Any,
     peers: Peers,
     spares: SpareReplicas,
+    attributes: FetchedAttributes,
 ) -> tuple[BlockWorkerService, CacheRequests]:
-    ufs_blocks = UfsBlocks(mounts, KnownFiles(link))
+    async def report_changes() -> None:
+        await asyncio.gather(attributes.report(), reporting.report_changes())
+
+    ufs_blocks = UfsBlocks(mounts, KnownFiles(link), attributes)
     blocks.mend = Mender(
         blocks,
         ufs_blocks,
@@ -446,7 +455,7 @@ def _service(
         own_hosts=_own_hosts(conf),
         own_port=lambda: address.rpcPort,
         channel_options=channel_options(conf, streaming=True),
-        report_changes=reporting.report_changes,
+        report_changes=report_changes,
         tasks_max=conf.integer("alluxio.worker.network.async.cache.manager.threads.max"),
         queue_max=conf.integer("alluxio.worker.network.async.cache.manager.queue.max"),
         relay=relay,

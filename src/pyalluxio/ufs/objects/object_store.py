@@ -328,6 +328,14 @@ class ObjectUfs(Ufs):
             raise await self._no_file(path)
         return reader
 
+    async def open_described(self, path: str, offset: int, length: int) -> tuple[UfsReader, Fetched | None]:
+        """Return `open_reader`, and the object with its attributes; see `Objects.open_described`."""
+        key = key_of(path)
+        reader, described = await self._objects.open_described(key, offset, length) if key else (None, None)
+        if reader is None:
+            raise await self._no_file(path)
+        return reader, described
+
     async def fetch(self, path: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
         """Return the object at a path, with its content if that is short; see `Objects.fetch`."""
         return await self._objects.fetch(key_of(path), length_max, with_attributes=with_attributes)

@@ -38,7 +38,7 @@ class Fetched(Struct, frozen=True):
     """What one request for the start of an object has returned.
 
     content     None if the object is longer than was asked for
-    attributes  None if they were not asked for
+    attributes  None if they were not asked for, and the reply did not have all of them
     """
 
     found: Stored
@@ -125,6 +125,10 @@ class Objects(ABC):
     @abstractmethod
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
         """Read an object from `offset`, None if there is none; at most `length` bytes will be read."""
+
+    async def open_described(self, key: str, offset: int, length: int) -> tuple[UfsReader | None, Fetched | None]:
+        """Return `open_reader`, and that version of the object with its attributes if the reply has all of them."""
+        return await self.open_reader(key, offset, length), None
 
     @abstractmethod
     async def put(

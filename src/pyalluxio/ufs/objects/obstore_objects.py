@@ -197,11 +197,25 @@ class ObstoreObjects(Objects):
 
     async def open_reader(self, key: str, offset: int, length: int | None) -> UfsReader | None:
         reader = await self._open_reader(key, offset, length, min(length or 1, PREPAID_BYTES))
+        return self._compared(reader, offset, length)
+
+    async def open_described(self, key: str, offset: int, length: int) -> tuple[UfsReader | None, Fetched | None]:
+        reader, attributes = await self._open_described(key, offset, length, min(length or 1, PREPAID_BYTES))
+        described = None if reader is None or attributes is None else Fetched(reader.found, None, attributes)
+        return self._compared(reader, offset, length), described
+
+    async def _open_described(
+        self, key: str, offset: int, length: int, paid_bytes: int
+    ) -> tuple[ObjectReader | None, Attributes | None]:
+        reader = await self._open_reader(key, offset, length, paid_bytes)
+        return reader, None if reader is None or reader.attributes is None else self._attributes(reader.attributes)
+
+    def _compared(self, reader: ObjectReader | None, offset: int, length: int | None) -> ObjectReader | None:
         if reader is not None and not offset and (length is None or length >= reader.file_bytes):
             reader.is_compared = self._md5_check.applies_to(reader.found)
         return reader
 
-    async def _open_reader(self, key: str, offset: int, length: int | None, paid_bytes: int = 1) -> _Reader | None:
+    async def _open_reader(self, key: str, offset: int, length: int | None, paid_bytes: int = 1) -> ObjectReader | None:
         await self._store()
         try:
             result = await self._read(
@@ -213,17 +227,17 @@ class ObstoreObjects(Objects):
                 return None
             found = None if isinstance(problem, ConfigurationError) else await self.head(key)
             if found is not None and offset >= found.length_bytes:  # services reject empty ranges
-                return _Reader(self, found, None)
+                return ObjectReader(self, found, None)
             raise problem from None
         attributes = result.attributes
         if self._is_directory(attributes):
             return None
-        reader = _Reader(self, stored(result.meta), result.stream(READ_BYTES), offset, length)
+        reader = ObjectReader(self, stored(result.meta), result.stream(READ_BYTES), offset, length)
         reader.attributes, reader.paid_until = attributes, offset + paid_bytes
         return reader
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
-        reader = await self._open_reader(key, 0, length_max)
+        reader, attributes = await self._open_described(key, 0, length_max, 1)
         if reader is None:
             return None
         async with reader:
@@ -231,8 +245,9 @@ class ObstoreObjects(Objects):
             if found.length_bytes <= length_max:
                 reader.is_compared = self._md5_check.applies_to(found)
                 content = await reader.read(found.length_bytes)
-        described = reader.attributes if with_attributes else None
-        return Fetched(found, content, None if described is None else self._attributes(described))
+        if with_attributes and attributes is None and reader.attributes is not None:
+            attributes = self._attributes(reader.attributes)
+        return Fetched(found, content, attributes)
 
     def _is_directory(self, attributes: Mapping[str, str]) -> bool:
         """Return whether an object with these attributes marks a directory, although its key has no slash."""
@@ -374,7 +389,7 @@ class ObstoreObjects(Objects):
         return translated(error, self._place, f"{self._place.bucket}/{key}")
 
 
-class _Reader(UfsReader):
+class ObjectReader(UfsReader):
     """A stream of pieces, split as requested.
 
     All of them belong to the same version: they come from one request, or from a hedge that has found that version.
@@ -392,6 +407,7 @@ class _Reader(UfsReader):
         self.attributes: Mapping[str, str] | None = None  # as obstore returns them
         self.is_compared = False  # with its MD5, at the first read
         self._was_compared = False
+        self.may_end_early = False  # its first stream, unlike obstore's, does not resume after a failure
         self.paid_until = offset  # the position up to which the mount's bandwidth is paid
         self._stream = stream
         self._received = offset  # the position of the stream in the object
@@ -422,6 +438,10 @@ class _Reader(UfsReader):
                 self._rest = await self._next_piece()
             except StopAsyncIteration:
                 self._stream = None
+                if self.may_end_early and self._received < self._end:
+                    self.may_end_early = False
+                    self._stream, self._rest = await self._receive_again()
+                    self._received += len(self._rest)
         piece, self._rest = self._rest[:length_max], self._rest[length_max:]
         return piece
 

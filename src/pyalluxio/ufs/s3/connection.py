@@ -29,6 +29,7 @@ from pyalluxio.errors import StorageMisconfigured
 from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.s3 import handlers
 from pyalluxio.ufs.s3.addresses import is_amazon_s3, is_path_style, region_in
+from pyalluxio.ufs.s3.direct_requests import DirectRequests
 from pyalluxio.ufs.s3.settings import EXPRESS, REGION, S3Settings
 
 log = logging.getLogger(__name__)
@@ -54,6 +55,7 @@ class Connection:
     patient      botocore's for requests with a reply after the data is copied, which may take minutes
     settings     with the address and the region that they use
     credentials  botocore's; None if requests are not signed
+    direct       None behind a proxy, and for directory buckets
     """
 
     store: Any
@@ -61,6 +63,7 @@ class Connection:
     patient: Any
     settings: S3Settings
     credentials: Any
+    direct: DirectRequests | None = None
 
 
 def located(settings: S3Settings) -> S3Settings:
@@ -131,8 +134,13 @@ def connect(settings: S3Settings) -> Connection:
     client = _client(settings, region, network)
     patience_s = max(settings.read_timeout_s, settings.copy_timeout_s)
     patient = _client(replace(settings, read_timeout_s=patience_s), region, network)
-    store = _obstore(settings, region, _address_of(client, settings.bucket), credentials, network)
-    return Connection(store, client, patient, settings, credentials)
+    url, is_in_path = address = _address_of(client, settings.bucket)
+    store = _obstore(settings, region, address, credentials, network)
+    direct = None
+    if not network.proxies and not _has_sessions(settings):
+        url = f"{url}/{settings.bucket}" if is_in_path else url
+        direct = DirectRequests(url, region, credentials, settings, network)
+    return Connection(store, client, patient, settings, credentials, direct)
 
 
 def corrected(refused: Connection, code: str) -> Connection:

@@ -28,7 +28,7 @@ from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered, code_of, foreign_reply, listed, translated
 from pyalluxio.ufs.objects.objects import DELETES_AT_ONCE, Fetched, Page, Permissions, Stored, is_marker, is_unchanged
-from pyalluxio.ufs.objects.obstore_objects import ObstoreObjects
+from pyalluxio.ufs.objects.obstore_objects import ObjectReader, ObstoreObjects
 from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.unusual_keys import is_path
@@ -46,6 +46,8 @@ from pyalluxio.ufs.s3.settings import EXPRESS, S3Settings
 
 log = logging.getLogger(__name__)
 
+# obstore receives a longer range without the interpreter, which is worth a HEAD beside it.
+DIRECT_BYTES_MAX = 16 << 20
 COMPARED_AT_ONCE = 100  # before they are deleted together
 # XML 1.0 cannot contain them, and a parser may change line breaks.
 _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
@@ -240,7 +242,7 @@ class S3Objects(ObstoreObjects):
         return None if folder_of(found, self._settings.folder_suffix) else found
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
-        # obstore returns neither the encryption nor all attributes, but takes a fraction of botocore's processor time.
+        # Only botocore's reply is examined for the encryption and for tags, but it takes much more processor time.
         if not with_attributes and (is_opaque := self._assumed_opaque()) is not None:
             fetched = await super().fetch(key, length_max, with_attributes=False)
             return fetched and replace(fetched, found=replace(fetched.found, is_hash_opaque=is_opaque))
@@ -262,8 +264,31 @@ class S3Objects(ObstoreObjects):
             content = await self._md5_check.intact(found, content, fetch_again)
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
-        attributes = await self.attributes_of(key, reply, with_tags=False) if with_attributes else None
-        return Fetched(found, content, attributes)
+        is_described = with_attributes or not reply.get("TagCount")
+        return Fetched(found, content, await self.attributes_of(key, reply, with_tags=False) if is_described else None)
+
+    async def _open_described(
+        self, key: str, offset: int, length: int, paid_bytes: int
+    ) -> tuple[ObjectReader | None, Attributes | None]:
+        direct = (await self._connected()).direct
+        if direct is None or direct.is_paused or not length or not is_path(key):
+            return await self._open_reader(key, offset, length, paid_bytes), None
+        if length > DIRECT_BYTES_MAX:
+            head = self.hedged.send(hedged_requests.HEAD, functools.partial(direct.send, key, None))
+            reader, reply = await asyncio.gather(self._open_reader(key, offset, length, paid_bytes), head)
+            return reader, reply.attributes(
+                self.type_name
+            ) if reader and reply and reply.found == reader.found else None
+        try:
+            get = functools.partial(direct.send, key, range(offset, offset + length))
+            reply = await self.hedged.send(hedged_requests.GET, get, length_bytes=paid_bytes)
+        except FileNotFoundError:
+            return None, None
+        if reply is None:
+            return await self._open_reader(key, offset, length), None
+        reader = ObjectReader(self, reply.found, reply, offset, length)
+        reader.may_end_early, reader.paid_until = True, offset + paid_bytes
+        return reader, reply.attributes(self.type_name)
 
     async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes | None, Any]:
         """Return an object, its content unless that has more than `length_max` bytes, and botocore's reply."""
@@ -615,6 +640,8 @@ class S3Objects(ObstoreObjects):
 
     async def close(self) -> None:
         self._listed_etags.close()
+        if self._connection is not None and self._connection.direct is not None:
+            self._connection.direct.close()
         for threads in (self._threads, self._slow_threads):
             threads.shutdown(wait=False, cancel_futures=True)
 

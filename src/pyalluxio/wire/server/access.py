@@ -94,6 +94,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         READER: "VerifyCredentials WhoAmI CreateToken ListTokens RevokeToken",
         SUPERUSER: "ListRevokedCertificates RevokeCertificate RestoreCertificate",
     },
+    "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},

@@ -38,6 +38,7 @@ FILES = "alluxio.grpc.file.FileSystemMasterWorkerService"
 FILE_CLIENTS = "alluxio.grpc.file.FileSystemMasterClientService"
 MASTERS = "alluxio.grpc.meta.MetaMasterClientService"
 CONFIGURATION = "alluxio.grpc.meta.MetaMasterConfigurationService"
+FETCHED_OBJECTS = "pyalluxio.storage.FetchedObjectService"
 STORAGE_LIMITS = "pyalluxio.storage.StorageLimitService"
 
 CALL_TIMEOUT_S = 60.0
@@ -245,6 +246,9 @@ class MasterLink(ReportCalls):
         except TimeoutError:
             raise Unavailable(f"No leading master was found within {FIND_LEADER_S:g} s.") from None
         return await self.once(method(STORAGE_LIMITS, "TakeAllowance"), request, CALL_TIMEOUT_S)
+
+    async def report_attributes(self, request: Any, timeout_s: float) -> None:
+        await self.once(method(FETCHED_OBJECTS, "ReportAttributes"), request, timeout_s)
 
     async def ask_of_mount(self, request: Any) -> Any:
         """Send a GetUfsInfo request with further fields; see `publishing`."""

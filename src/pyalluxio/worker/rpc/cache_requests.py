@@ -459,7 +459,8 @@ class CacheRequests:
 
     async def _from_ufs(self, block_id: BlockId, source: CacheOrigin) -> AsyncIterator[bytes]:
         rest = source.block.length_bytes
-        async with await self._fetches.ufs_blocks.open(*source.block) as opened:
+        opened = await self._fetches.ufs_blocks.open(*source.block, describes=not source.block.offset_in_file)
+        async with opened:
             while rest > 0:
                 piece = await opened.read(min(PIECE_BYTES, rest))
                 self._metrics.count_fetch(block_id, len(piece), opened.mount_uri, source.user)

@@ -467,7 +467,8 @@ class PageFetch:
     async def _copy(self, pages: range, user: str) -> None:
         assert self._pages is not None
         position, end = pages.start * page_bytes(), min(pages.stop * page_bytes(), self._block.length_bytes)
-        async with await self.ranges.open(position, end) as source:
+        is_first = not self.ranges.version and next(iter(self._requests)) is asyncio.current_task()
+        async with await self.ranges.open(position, end, describes=is_first) as source:
             while position < end:
                 piece = await source.read_some(min(PIECE_BYTES_MAX, end - position))
                 self._owner.metrics.count_fetch(self._block.block_id, len(piece), source.mount_uri, user)

@@ -56,10 +56,12 @@ class StoredRanges:
         # Every version begins with it. A bucket renames by copying, and the copy may have another ETag.
         self.path_digest = blake2b(repr(block.ufs_path).encode(), digest_size=PATH_DIGEST_BYTES).digest()
 
-    async def open(self, begin: int, end: int, content_hash: str = "") -> UfsBlockReader:
+    async def open(self, begin: int, end: int, content_hash: str = "", *, describes: bool = False) -> UfsBlockReader:
         """Open a range. Raises as `UfsBlocks.open`; UfsFileChanged also for another version than `version`."""
         block_id, mount_id, path, offset, _ = self.block
-        source = await self._ufs_blocks.open(block_id, mount_id, path, offset + begin, end - begin, content_hash)
+        source = await self._ufs_blocks.open(
+            block_id, mount_id, path, offset + begin, end - begin, content_hash, describes=describes
+        )
         digest = blake2b(repr((*source.version, offset)).encode(), digest_size=VERSION_BYTES - PATH_DIGEST_BYTES)
         version = self.path_digest + digest.digest()
         self.version = self.version or version
@@ -78,7 +80,7 @@ class StoredRanges:
 
         async def read(begin: int) -> bytes:
             end = min(begin + step, length)
-            async with await self.open(begin, end, content_hash if is_bucket else "") as source:
+            async with await self.open(begin, end, content_hash if is_bucket else "", describes=not begin) as source:
                 piece = await source.read(end - begin)
                 self.metrics.count_fetch(self.block.block_id, end - begin, source.mount_uri)
                 await source.confirm()

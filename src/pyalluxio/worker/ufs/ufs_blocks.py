@@ -17,6 +17,7 @@ from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
 
@@ -26,7 +27,8 @@ _Data = TypeVar("_Data", bound=bytes | memoryview)
 class UfsBlocks:
     """Opens blocks that are in the under storage."""
 
-    def __init__(self, mounts: UfsMounts, files: KnownFiles) -> None:
+    def __init__(self, mounts: UfsMounts, files: KnownFiles, attributes: FetchedAttributes | None = None) -> None:
+        self._attributes = attributes
         self._mounts = mounts
         self._files = files
 
@@ -45,29 +47,43 @@ class UfsBlocks:
         return fetched, mount.uri
 
     async def open(
-        self, block_id: BlockId, mount_id: int, ufs_path: str, offset_in_file: int, length: int, content_hash: str = ""
+        self,
+        block_id: BlockId,
+        mount_id: int,
+        ufs_path: str,
+        offset_in_file: int,
+        length: int,
+        content_hash: str = "",
+        *,
+        describes: bool = False,
     ) -> UfsBlockReader:
         """Open `length` bytes of the file that a block belongs to.
 
         ufs_path      the client's path; empty for a block that is stored there separately, for lack of space in workers
         content_hash  from the master's status, if the client has passed it on: the master is then asked only for
                       another version
+        describes     the bytes are for the cache, so the attributes of an object are reported to the master
 
         Raises:   BlockDoesNotExist: there is no such file.  UfsFileChanged: the master knows another version.
         """
         mount = await self._mounts.get(mount_id)
         path = mount.path_below(ufs_path) if ufs_path else mount.block_path(block_id)
-        opened_at_s = self._files.clock()
+        opened_at_s, file_id, reports = self._files.clock(), file_id_of_block(block_id), self._attributes
         if ufs_path and mount.ufs.is_object_store and not content_hash:
-            self._files.ask_ahead(file_id_of_block(block_id), path)
+            self._files.ask_ahead(file_id, path)
         try:
             verified = None if ufs_path else await open_verified(mount.ufs, path, offset_in_file, length)
-            source = verified or await mount.ufs.open_reader(path, offset_in_file, length)
+            if describes and ufs_path and isinstance(mount.ufs, ObjectUfs) and reports and reports.wants(file_id):
+                source, described = await mount.ufs.open_described(path, offset_in_file, length)
+                if described is not None:
+                    reports.add(file_id, mount_id, path, described, opened_at_s)
+            else:
+                source = verified or await mount.ufs.open_reader(path, offset_in_file, length)
         except UfsFileDoesNotExist as error:
             if ufs_path:
                 # Otherwise it would always fail: a file whose metadata the master has is not checked elsewhere.
-                await self._files.look_for_missing(file_id_of_block(block_id), path)
-            elif (stored := await self._files.stored(file_id_of_block(block_id))) is not None:
+                await self._files.look_for_missing(file_id, path)
+            elif (stored := await self._files.stored(file_id)) is not None:
                 # The client opened the file before it was persisted, after which the separate block was deleted.
                 begin = sequence_number(block_id) * stored.stored_block_bytes
                 return await self.open(block_id, mount_id, stored.ufs_path, begin + offset_in_file, length)
@@ -76,7 +92,7 @@ class UfsBlocks:
             ) from error
         try:
             is_certain = not ufs_path or (source.content_hash and written_hash(source.content_hash) == content_hash)
-            checked = None if is_certain else await self._files.check(file_id_of_block(block_id), path, source)
+            checked = None if is_certain else await self._files.check(file_id, path, source)
             reader = UfsBlockReader(self._files, checked, source, path, mount.uri, opened_at_s)
             if source.file_bytes < offset_in_file + length:
                 raise _too_short(path, f"{source.file_bytes} bytes, and {length} at {offset_in_file} are wanted")

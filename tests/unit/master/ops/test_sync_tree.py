@@ -78,6 +78,7 @@ def test_skipping_unchanged_files_hides_no_difference(namespace: Namespace, monk
     stored |= {f"c/{name}": file_status(name) for name in files}
     namespace.file("/b05-own")
     namespace.emit(UpdateInodeEntry(id=inode(namespace, "/c/a-15").id, xattr={AS_OF: b"1"}))
+    namespace.emit(UpdateInodeEntry(id=inode(namespace, "/b15").id, xattr={AS_OF: b"9" * 15}))
     namespace.emit(UpdateInodeEntry(id=inode(namespace, "/c/c.15").id, persistence_state=NOT_PERSISTED))
     area, skips = Area("/", recursive=True), sync_tree.SKIPPED_MIN
     listings = [{at: status for at, status in stored.items() if at != gone} for gone in ("a/", *files[::3])]

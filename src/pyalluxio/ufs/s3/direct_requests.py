@@ -1,0 +1,286 @@
+"""A GET or HEAD of an object that shows all headers of its reply, for the request that brings a file into the cache.
+
+obstore hides `Expires` and whether an object has tags, and botocore takes eight times its processor time. So botocore
+only signs this request, and httptools parses the reply. It is one attempt: retries, redirects, proxies and the
+explanation of errors are left to obstore, which gets every request that does not simply succeed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+import time
+import weakref
+from collections.abc import AsyncIterator, Callable
+from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import quote, urlsplit
+
+from pyalluxio.ufs.attributes import USER_PREFIX, Attributes
+from pyalluxio.ufs.objects import metadata_names
+from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
+from pyalluxio.ufs.objects.objects import Stored
+from pyalluxio.ufs.objects.obstore_objects import READ_BYTES
+from pyalluxio.ufs.objects.packed_objects import stored_length
+from pyalluxio.ufs.s3.settings import S3Settings
+
+log = logging.getLogger(__name__)
+
+IDLE_MAX = 128
+IDLE_S = 15.0  # Amazon closes a connection after about 20 s
+HEAD_BYTES_MAX = 64 << 10
+# Each failure costs a second request, so after this many in a row there is a pause.
+FAILURES_MAX, PAUSE_S = 3, 30.0
+
+
+class DirectRequests:
+    """The connections to the bucket at `url`. `credentials` are botocore's, or None."""
+
+    def __init__(self, url: str, region: str, credentials: Any, settings: S3Settings, network: Network) -> None:
+        self._url = urlsplit(url)
+        self._region = region
+        self._credentials = credentials
+        self._settings = settings
+        self._network = network
+        self._tls: asyncio.Future[ssl.SSLContext] | None = None
+        self._idle: dict[_Link, asyncio.TimerHandle] = {}
+        self._failure_count = 0
+        self._failed_at_s = 0.0
+
+    @property
+    def is_paused(self) -> bool:
+        return self._failure_count >= FAILURES_MAX and time.monotonic() - self._failed_at_s < PAUSE_S
+
+    async def send(self, key: str, span: range | None) -> Reply | None:
+        """GET a range of an object, or HEAD it without one; None after any failure. Raises FileNotFoundError."""
+        try:
+            request = await self._signed(key, span)
+            exchange = (await self._link()).send(request, has_body=span is not None)
+            reply = Reply(exchange, self._settings.read_timeout_s)
+            is_found = await reply.receive_head(key, span)
+        except Exception as error:
+            log.debug("%s is requested again, without its attributes: %r", key, error)
+            self._failure_count += 1
+            self._failed_at_s = time.monotonic()
+            return None
+        self._failure_count = 0
+        if is_found is False:
+            raise FileNotFoundError(key)
+        return reply if is_found else None
+
+    def close(self) -> None:
+        for link in list(self._idle):
+            self._close_idle(link)
+
+    async def _signed(self, key: str, span: range | None) -> bytes:
+        from botocore.auth import S3SigV4Auth
+        from botocore.awsrequest import AWSRequest
+
+        url, path, credentials = self._url, f"{self._url.path}/{quote(key)}", self._credentials
+        request = AWSRequest("GET" if span else "HEAD", f"{url.scheme}://{url.netloc}{path}", {"Host": url.netloc})
+        if self._settings.requester_pays:
+            request.headers["x-amz-request-payer"] = "requester"
+        if credentials is not None:
+            # A minute before botocore would request new ones, which blocks.
+            may_block = hasattr(credentials, "refresh_needed") and credentials.refresh_needed(16 * 60)
+            freeze = credentials.get_frozen_credentials
+            keys = await asyncio.to_thread(freeze) if may_block else freeze()
+            S3SigV4Auth(keys, "s3", self._region).add_auth(request)
+        lines = [f"{request.method} {path} HTTP/1.1", *map(": ".join, request.headers.items()), "User-Agent: pyalluxio"]
+        if span:
+            lines.append(f"Range: bytes={span.start}-{span.stop - 1}")
+        return "\r\n".join((*lines, "", "")).encode("latin-1")
+
+    async def _link(self) -> _Link:
+        while self._idle:
+            link, expiry = self._idle.popitem()
+            expiry.cancel()
+            if not link.transport.is_closing():
+                return link
+        if self._url.scheme == "https" and self._tls is None:
+            loading = asyncio.to_thread(ssl.create_default_context, cadata=self._network.authorities.decode())
+            self._tls = asyncio.ensure_future(loading)
+        tls = None if self._tls is None else await asyncio.shield(self._tls)
+        host, port = self._url.hostname or "", self._url.port or (443 if tls else 80)
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            _, link = await asyncio.get_running_loop().create_connection(lambda: _Link(self._keep), host, port, ssl=tls)
+        return link
+
+    def _keep(self, link: _Link) -> None:
+        self._idle[link] = asyncio.get_running_loop().call_later(IDLE_S, self._close_idle, link)
+        if len(self._idle) > IDLE_MAX:
+            self._close_idle(next(iter(self._idle)))
+
+    def _close_idle(self, link: _Link) -> None:
+        self._idle.pop(link).cancel()
+        link.transport.abort()
+
+
+class Reply:
+    """An object and a range of its bytes. As with obstore, dropping it ends the transfer."""
+
+    found: Stored
+
+    def __init__(self, exchange: _Exchange, timeout_s: float) -> None:
+        self._exchange = exchange
+        self._timeout_s = timeout_s
+        weakref.finalize(self, exchange.abandon, asyncio.get_running_loop())
+
+    async def receive_head(self, key: str, span: range | None) -> bool | None:
+        """Return whether the object exists; None if it ends before the range. Raises for any other reply."""
+        exchange, headers = self._exchange, self._exchange.headers
+        await self._until(lambda: exchange.status > 0)
+        if exchange.status == HTTPStatus.NOT_FOUND and b"<Code>NoSuchKey</Code>" in await self._piece():
+            return False
+        if exchange.status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+            return None
+        if exchange.status not in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
+            raise ConnectionError(f"The reply has the status {exchange.status}.")
+        if (length := stored_length(headers)) is None:
+            raise ConnectionError("The reply may have other bytes than the stored ones.")
+        if span:
+            end = min(span.stop, length)
+            expected = (f"bytes {span.start}-{end - 1}/{length}", str(end - span.start))
+            if (
+                headers.get("content-range", f"bytes 0-{length - 1}/{length}"),
+                headers.get("content-length"),
+            ) != expected:
+                raise ConnectionError("The reply has another range than the request.")
+        modified_ms = int(parsedate_to_datetime(headers["last-modified"]).timestamp() * 1000)
+        self.found = Stored(key, length, modified_ms, headers["etag"].strip('"'))
+        return True
+
+    def attributes(self, type_name: str) -> Attributes | None:
+        """Return the attributes of the object; None if it has tags, which take another request."""
+        headers = self._exchange.headers
+        if headers.get("x-amz-tagging-count", "0") != "0":
+            return None
+        named = {name.removeprefix(USER_PREFIX): text for name, text in headers.items() if name.startswith(USER_PREFIX)}
+        return metadata_names.of_stored(headers, named, type_name)
+
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return self
+
+    async def __anext__(self) -> bytes:
+        """Return the next piece of the body, which ends early if the connection fails."""
+        if piece := await self._piece():
+            return piece
+        raise StopAsyncIteration
+
+    async def _piece(self) -> bytes:
+        await self._until(lambda: self._exchange.waiting_bytes >= READ_BYTES)
+        return self._exchange.take_body()
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        exchange = self._exchange
+        while not condition() and exchange.link is not None:
+            exchange.has_news.clear()
+            silence = asyncio.get_running_loop().call_later(self._timeout_s, exchange.end)
+            try:
+                await exchange.has_news.wait()
+            finally:
+                silence.cancel()
+
+
+class _Exchange:
+    """What has arrived of one reply; httptools calls the methods `on_...`. `link` is None after its end."""
+
+    def __init__(self, link: _Link, *, has_body: bool) -> None:
+        import httptools  # only servers have it
+
+        self.link: _Link | None = link
+        self.status = self.waiting_bytes = self._head_bytes = 0
+        self.headers: dict[str, str] = {}
+        self.has_news = asyncio.Event()
+        self._has_body = has_body
+        self._pieces: list[bytes] = []
+        self._is_complete = self._is_reusable = False
+        self._parser: Any = httptools.HttpResponseParser(self)
+        self._parser_errors = (httptools.HttpParserError, httptools.HttpParserUpgrade)
+
+    def receive(self, data: bytes) -> None:
+        try:
+            self._parser.feed_data(data)
+        except self._parser_errors:
+            self.end()
+        self._head_bytes += 0 if self.status else len(data)
+        if self._is_complete or self._head_bytes > HEAD_BYTES_MAX:
+            self.end(is_reusable=self._is_reusable)
+        elif self.waiting_bytes >= READ_BYTES and self.link is not None:
+            self.link.transport.pause_reading()
+        self.has_news.set()
+
+    def on_message_begin(self) -> None:
+        if self.status:
+            raise ConnectionError("A second reply has arrived for one request.")
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        key, text = name.decode("latin-1").lower(), value.decode("latin-1")
+        self.headers[key] = f"{self.headers[key]}, {text}" if key in self.headers else text
+
+    def on_headers_complete(self) -> None:
+        self.status = self._parser.get_status_code()
+        self._is_reusable = self._parser.should_keep_alive() and self.status >= HTTPStatus.OK
+        self._is_complete = not self._has_body
+
+    def on_body(self, piece: bytes) -> None:
+        self._pieces.append(piece)
+        self.waiting_bytes += len(piece)
+
+    def on_message_complete(self) -> None:
+        self._is_complete = True
+
+    def take_body(self) -> bytes:
+        body, self._pieces, self.waiting_bytes = b"".join(self._pieces), [], 0
+        if self.link is not None and not self.link.transport.is_closing():
+            self.link.transport.resume_reading()
+        return body
+
+    def end(self, *, is_reusable: bool = False) -> None:
+        link, self.link, self._parser = self.link, None, None
+        self.has_news.set()
+        if link is not None:
+            link.release(is_reusable=is_reusable)
+
+    def abandon(self, loop: asyncio.AbstractEventLoop) -> None:
+        """End it from the thread in which its reply is collected."""
+        if self.link is not None and not loop.is_closed():
+            loop.call_soon_threadsafe(self.end)
+
+
+class _Link(asyncio.Protocol):
+    """One connection; `keep` gets it whenever it is free for another request."""
+
+    transport: asyncio.Transport
+
+    def __init__(self, keep: Callable[[_Link], None]) -> None:
+        self._keep = keep
+        self._exchange: _Exchange | None = None
+
+    def send(self, request: bytes, *, has_body: bool) -> _Exchange:
+        self._exchange = _Exchange(self, has_body=has_body)
+        self.transport.write(request)
+        return self._exchange
+
+    def release(self, *, is_reusable: bool) -> None:
+        self._exchange = None
+        if is_reusable and not self.transport.is_closing():
+            self.transport.resume_reading()
+            self._keep(self)
+        else:
+            self.transport.abort()
+
+    def connection_made(self, transport: Any) -> None:
+        self.transport = transport
+
+    def data_received(self, data: bytes) -> None:
+        if self._exchange is None:
+            self.transport.abort()  # the next request would take it for its reply
+        else:
+            self._exchange.receive(data)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if self._exchange is not None:
+            self._exchange.end()

@@ -1,0 +1,107 @@
+"""The GET that also brings an object's attributes returns the right bytes, whatever happens to it."""
+
+from __future__ import annotations
+
+import random
+import threading
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import replace
+
+import pytest
+from tests.support.storage.odd_buckets import options
+from tests.support.storage.odd_service import Answer, OddService, Request, odd_service, s3_error, slowly
+from tests.support.storage.s3_server import S3Server
+from tests.support.waiting import until
+
+from pyalluxio import ufs
+from pyalluxio.errors import UfsFileChanged
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.ufs.s3.direct_requests import FAILURES_MAX
+
+CONTENT = random.Random(1).randbytes(3 << 20)
+
+
+@pytest.fixture
+def odd(s3: S3Server) -> Iterator[OddService]:
+    with odd_service(s3.endpoint) as service:
+        yield service
+
+
+@pytest.fixture
+async def store(s3: S3Server, odd: OddService) -> AsyncIterator[ufs.Ufs]:
+    s3.put(bucket := s3.new_bucket(), "f", CONTENT)
+    settings = {"alluxio.underfs.object.store.hedging.enabled": "false", "alluxio.underfs.s3.socket.timeout": "3s"}
+    store = ufs.open(f"s3://{bucket}", options(s3, odd) | settings)
+    yield store
+    await store.close()
+
+
+def is_get(request: Request) -> bool:
+    return request.method == "GET" and "range" in request.headers
+
+
+def is_direct(request: Request) -> bool:
+    return request.headers.get("user-agent") == "pyalluxio"
+
+
+def broken_off(request: Request, answer: Answer) -> Answer:
+    def pieces() -> Iterator[bytes]:
+        yield answer.body[:1_500_000]
+        raise ConnectionError
+
+    return replace(answer, pieces=pieces())
+
+
+async def read(store: ObjectUfs, begin: int = 5, end: int = len(CONTENT)) -> bool:
+    """Check a range, and return whether it came with attributes."""
+    reader, described = await store.open_described("/f", begin, end - begin)
+    async with reader:
+        assert await reader.read(len(CONTENT)) == CONTENT[begin:end]
+    return described is not None
+
+
+async def test_each_read_is_one_request_on_the_same_connection(store: ObjectUfs, odd: OddService) -> None:
+    threads = set()
+    odd.change(is_direct, lambda _, answer: threads.add(threading.current_thread()) or answer)
+    assert await read(store) and await read(store, 0, 1)
+    assert await store._objects.open_described("missing", 0, 9) == (None, None)
+    assert await read(store, 7, 2 * len(CONTENT))
+    assert (len(odd.seen(is_get)), len(threads)) == (4, 1)
+
+
+async def test_a_broken_reply_is_resumed_only_with_the_same_version(store: ObjectUfs, odd: OddService) -> None:
+    odd.change(is_direct, broken_off)
+    assert await read(store)
+    assert odd.seen(is_get)[-1].headers["range"] == f"bytes=1500005-{len(CONTENT) - 1}"
+    reader, _ = await store.open_described("/f", 5, len(CONTENT))
+    await store.write("/f", CONTENT[::-1])
+    with pytest.raises(UfsFileChanged):
+        await reader.read(len(CONTENT))
+
+
+async def test_a_silent_reply_is_resumed(store: ObjectUfs, odd: OddService) -> None:
+    goes_on = threading.Event()
+    odd.change(is_direct, lambda _, answer: slowly(answer, goes_on))
+    assert await read(store)
+    goes_on.set()
+
+
+async def test_an_unread_reply_ends_its_connection(store: ObjectUfs) -> None:
+    reader, _ = await store.open_described("/f", 0, len(CONTENT))
+    transport = reader._stream._exchange.link.transport
+    await reader.close()
+    await until(transport.is_closing, timeout_s=2)
+    assert await read(store)
+
+
+WHOLE = {"ETag": '"1"', "Last-Modified": "Wed, 21 Oct 2020 07:28:00 GMT"}
+
+
+@pytest.mark.parametrize(
+    "answer", [s3_error(503, "SlowDown"), s3_error(404, "NoSuchBucket"), Answer(200, b"not the range", WHOLE)]
+)
+async def test_any_other_reply_is_left_to_obstore(store: ObjectUfs, odd: OddService, answer: Answer) -> None:
+    """A service that always answers like this must not get twice the requests."""
+    odd.answer(is_direct, answer)
+    assert not any([await read(store, 5, 10) for _ in range(FAILURES_MAX + 2)])
+    assert len(odd.seen(is_direct)) == FAILURES_MAX
