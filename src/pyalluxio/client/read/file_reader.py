@@ -173,6 +173,13 @@ class AsyncFileReader:
         """Note that the caller itself may read so far ahead of what it needs, which proves nothing."""
         self._in_sequence.run.callers_ahead_bytes = ahead_bytes
 
+    def cached_bytes_at(self, offset: int) -> int:
+        """Return how many bytes from `offset` on are in the same block, if that is cached as a whole; else 0."""
+        if offset >= self.version.length:
+            return 0
+        block = self._sources.block_at(offset)
+        return 0 if self._sources.fetches_pages(block) else block.offset + block.length - offset
+
     async def chunks(self) -> AsyncIterator[memoryview]:
         """Yield the rest of the file in pieces, as they arrive."""
         while data := await self._in_order(self._next_piece):
