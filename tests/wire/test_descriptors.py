@@ -39,6 +39,7 @@ ADDITIONS = {
         "reportSession": 10001,
         "reportNumber": 10002,
         "run": 10003,
+        "holdsLeases": 10090,
         **PARTIAL_BLOCKS,
     },
     "alluxio.grpc.file.FileInfo": {"isVolatile": 10001, "grant": 10040},
@@ -248,6 +249,7 @@ ADDITIONS = {
         "certificate_restored": 10033,
         "publication": 10040,
         "publication_closed": 10041,
+        "lease": 10090,
     },
     "alluxio.grpc.file.PersistFile": {"tempUfsPath": 10001, "fileInfo": 10002},
     "alluxio.grpc.block.BlockHeartbeatPResponse": {
@@ -270,6 +272,7 @@ ADDED_MESSAGES = {
     "proto2 alluxio.proto.journal.CertificateRestoredEntry",
     "proto2 alluxio.proto.journal.PublicationEntry",
     "proto2 alluxio.proto.journal.PublicationClosedEntry",
+    "proto2 alluxio.proto.journal.LeaseEntry",
 }
 
 

@@ -27,14 +27,15 @@ if TYPE_CHECKING:
 
 # Paths share slots, so that a client can remember their owners: a hit costs the same with a thousand workers.
 PATH_SLOTS = 1 << 14
+STEP, FIRST_FACTOR, SECOND_FACTOR = 0x9E3779B97F4A7C15, 0xBF58476D1CE4E5B9, 0x94D049BB133111EB
 _MASK = (1 << 64) - 1
 
 
 def score(block_id: int, host: str, rpc_port: int, capacity_bytes: int) -> float:
     """Return a worker's claim to a block; the highest one owns it."""
-    mixed = (block_id * 0x9E3779B97F4A7C15 + _seed(host, rpc_port)) & _MASK
-    mixed = ((mixed ^ mixed >> 30) * 0xBF58476D1CE4E5B9) & _MASK
-    mixed = ((mixed ^ mixed >> 27) * 0x94D049BB133111EB) & _MASK
+    mixed = (block_id * STEP + seed_of(host, rpc_port)) & _MASK
+    mixed = ((mixed ^ mixed >> 30) * FIRST_FACTOR) & _MASK
+    mixed = ((mixed ^ mixed >> 27) * SECOND_FACTOR) & _MASK
     uniform = (((mixed ^ mixed >> 31) >> 12) + 0.5) / (1 << 52)  # above 0 and below 1
     return capacity_bytes / -log(uniform)
 
@@ -59,5 +60,5 @@ def _score_of(block_id: int, worker: WorkerInfo) -> float:
 
 
 @lru_cache(maxsize=16_384)
-def _seed(host: str, rpc_port: int) -> int:
+def seed_of(host: str, rpc_port: int) -> int:
     return int.from_bytes(hashlib.blake2b(f"{host}:{rpc_port}".encode(), digest_size=8).digest())

@@ -535,6 +535,14 @@ class PublicationClosedEntry(Struct):
     number: int
 
 
+class LeaseEntry(Struct):
+    """A worker's table may have statuses at and below a path, or no longer; this replaces its leases below."""
+
+    holder: int
+    path: str
+    is_held: bool
+
+
 # --- entries of older versions: read, never written ------------------------------------------------------------------
 
 
@@ -618,6 +626,7 @@ Entry = (
     | CertificateRestoredEntry
     | PublicationEntry
     | PublicationClosedEntry
+    | LeaseEntry
     | CatalogEntry
     | AsyncPersistRequestEntry
     | CompleteFileEntry

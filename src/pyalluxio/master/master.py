@@ -41,6 +41,8 @@ from pyalluxio.master.jobs.on_master.persist_run import PersistKind
 from pyalluxio.master.jobs.on_master.sync_run import SyncKind
 from pyalluxio.master.jobs.scheduling.dispatcher import Dispatcher
 from pyalluxio.master.jobs.scheduling.scheduler import Limits
+from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.leases.supply import Supply
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.namespace.sync.watched_paths import WatchedPaths
@@ -129,12 +131,12 @@ class StorePathConfiguration:
             return dict(tx.scan(PATH_PROPERTIES))
 
     async def add_path_properties(self, path: str, properties: Mapping[str, str]) -> None:
+        await self._master.pipeline.prepare((path,))
         await self._master.file_system.write(None, lambda context: path_properties.add(context, path, properties))
-        self._master.metadata.revalidation.properties_changed()
 
     async def remove_path_properties(self, path: str, keys: Sequence[str]) -> None:
+        await self._master.pipeline.prepare((path,))
         await self._master.file_system.write(None, lambda context: path_properties.remove(context, path, keys))
-        self._master.metadata.revalidation.properties_changed()
 
 
 class BlockPlaces:
@@ -206,6 +208,7 @@ class Master:
         self._store = store
         self.pinned_files = PinnedFiles(store)
         locks = PathLocks()
+        self.recalls = Recalls(store, clock.monotonic_s, self._properties_changed)
         self.pipeline = Pipeline(
             store,
             node,
@@ -215,6 +218,7 @@ class Master:
             on_leading=self._leading,
             monotonic_s=clock.monotonic_s,
             address_of=address_of,
+            gate=self.recalls,
         )
         self.block_master = BlockMaster(
             BlockMasterOptions.of(conf),
@@ -246,6 +250,7 @@ class Master:
             self.file_system.under_storages.of_mount,
         )
         self.metadata = Metadata(self.file_system, conf, self._look_ups.owner_of)
+        self.leases = self._supply_of_leases()
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
         self.lost_files = LostFileWatch(store, self.block_master, self.overflowed, conf)
@@ -276,7 +281,9 @@ class Master:
         )
         dispatcher = Dispatcher(self.block_master, limits, clock.now_ms)
         load_calls = LoadCalls(options)
-        loads = LoadKind(LoadParts(self.file_system, self.metadata, self.block_master, load_calls, dispatcher))
+        loads = LoadKind(
+            LoadParts(self.file_system, self.metadata, self.block_master, load_calls, dispatcher, self.leases.loading)
+        )
         copy_calls = CopyCalls(conf.with_overrides({"alluxio.security.login.username": user}), options)
         copies = CopyKind(CopyParts(self.file_system, self.metadata, self.block_master, copy_calls, dispatcher))
         self.jobs = Jobs(
@@ -311,6 +318,18 @@ class Master:
         self._leading_tasks: set[asyncio.Task[None]] = set()
         self._serving = asyncio.Event()
 
+    def _supply_of_leases(self) -> Supply:
+        """Connect leases to everything that changes a status without a commit."""
+        files, registry, times = self.file_system, self.block_master.registry, self.metadata.times
+        supply = Supply(files, registry, self.recalls, self.block_master.options.grants_read_leases)
+        registry.blocks.on_moved = registry.partial.on_moved = supply.blocks_moved
+        times.on_listed, times.on_invalid = supply.listed, self.recalls.send
+        files.recall, files.choose_container = self.recalls.recall, supply.container_for
+        return supply
+
+    def _properties_changed(self) -> None:
+        self.metadata.revalidation.properties_changed()
+
     @property
     def is_serving(self) -> bool:
         return self.file_system.is_serving and self.pipeline.is_leading
@@ -334,6 +353,7 @@ class Master:
         """End every background task and close the under storages."""
         self.file_system.is_serving = False
         self.file_system.give_up()
+        self.recalls.stop()
         tasks = [*self._tasks, *self._leading_tasks]
         for task in tasks:
             task.cancel()
@@ -362,12 +382,16 @@ class Master:
     def _leading(self, leads: bool) -> None:
         self.file_system.reset_ids()
         if leads:
+            self.recalls.take_over()
+            self.leases.reset()
             self._spawn(self._begin_to_serve(), "begin-to-serve", self._leading_tasks)
             return
         self.file_system.is_serving = False
         self._serving.clear()
         self.block_master.lost_leadership()
         reason = self.pipeline.not_leading()
+        self.recalls.step_down(reason)
+        self.leases.reset()
         for task in list(self._leading_tasks):
             task.cancel(reason)
         self.calls.end(reason, spared=self.pipeline.awaiting_outcome())
@@ -425,6 +449,7 @@ class Master:
         self._spawn(restarted(self.jobs.run, "jobs"), "jobs", self._leading_tasks)
         self._spawn(restarted(self.watched_paths.run, "watched-paths"), "watched-paths", self._leading_tasks)
         self._spawn(restarted(self.replication.run, "replication"), "replication", self._leading_tasks)
+        self._spawn(restarted(self.leases.run, "leases"), "leases", self._leading_tasks)
         access_times = self.file_system.access_times
         self._spawn(access_times.run(self.file_system.write_access_times), "access-times", self._leading_tasks)
         log.info("This master leads and serves.")
@@ -485,6 +510,7 @@ class Master:
         self.lost_files.changed(changed)
         self.block_master.registry.partial.files_changed(changed)
         if led:
+            self.leases.inodes_changed(changed)
             self.replication.changed(changed)
             self.persistence.forget_deleted(changed, self._store.read)
         for effect in effects:

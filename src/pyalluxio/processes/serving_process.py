@@ -68,9 +68,11 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     settings: worker_port.Settings = pickle.loads(await reporter.settings())  # from our own parent
     conf = settings.conf
     own_user.OF_THIS_PROCESS.is_restricted = conf.boolean(own_user.PROPERTY)
+    leases = LeaseTable()
+    if settings.leases is not None:
+        leases.attach(settings.leases)
     borrower = Borrower(link, conf.size_bytes("alluxio.worker.network.reader.max.chunk.size.bytes"))
     handlers = borrower.handlers(settings.calls)
-    leases = LeaseTable()
     hits = BorrowedHits(link)
     replies = await hits.replies(leases, borrower, borrower.disks)
     borrower.source = replies.source

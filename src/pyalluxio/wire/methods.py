@@ -42,6 +42,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.block.HoldService": "hold",
     "pyalluxio.block.SmallBlockService": "small_block",
     "pyalluxio.copy.CopyService": "copy",
+    "pyalluxio.lease.LeaseService": "lease",
     "pyalluxio.process.ProcessService": "process",
     "pyalluxio.storage.FetchedObjectService": "fetched_object",
     "pyalluxio.storage.StorageLimitService": "storage_limit",

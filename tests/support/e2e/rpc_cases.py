@@ -130,6 +130,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
     return {
         "ServiceVersionClientService": {"getServiceVersion": [Case({}, OK, OK, is_open=True)]},
         "GrantService": {"Authorize": refused()},
+        "LeaseService": {"RenewLease": refused(), "ReportReads": refused()},
         "HoldService": {
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],

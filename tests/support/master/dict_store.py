@@ -123,6 +123,9 @@ class DictTx:
             count += 1
         return count
 
+    def changed_inodes(self) -> Iterable[int]:
+        return list(self._changes.get(INODES.name, ()))
+
     def commit(self) -> frozenset[int]:
         dirty = frozenset(self._changes.get(INODES.name, ()))
         self._store._write(self._changes)

@@ -23,6 +23,8 @@ OWN_KEYS = {
     "alluxio.master.embedded.journal.log.retained.size",
     "alluxio.master.embedded.journal.promise.duration",
     "alluxio.master.persistence.temporary.folder.wait.time",
+    "alluxio.master.read.leases.enabled",
+    "alluxio.worker.lease.table.size",
     "alluxio.master.security.jwt.outage.tolerance",
     "alluxio.master.security.jwt.refresh.interval",
     "alluxio.master.quota.unevictable.ratio",

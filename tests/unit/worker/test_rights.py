@@ -10,9 +10,10 @@ import pytest
 from pyalluxio.errors import NotFound, PermissionDenied, Status, Unavailable
 from pyalluxio.wire.auth.grants import NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
 from pyalluxio.wire.auth.sasl import TOKEN, Identity
+from pyalluxio.wire.auth.users import holder_of
 from pyalluxio.wire.gen import grant_pb2 as pb
 from pyalluxio.worker.access import rights as module
-from pyalluxio.worker.access.rights import Question, Rights, holder_of
+from pyalluxio.worker.access.rights import Question, Rights
 
 ALICE, BOB = Identity("alice", "alice", TOKEN), Identity("bob", "bob", TOKEN)
 FILE = 7

@@ -119,6 +119,7 @@ class BlockLocations:
         self.files_with_losses: BlockIds | None = None
         # Increases with every change to the results of `of`, for callers that cache them.
         self.version = 0
+        self.on_moved: Callable[[Sequence[int]], None] = lambda block_ids: None  # they gain or lose a location
         self._entries: IdMap[_Entry] = IdMap()
         self._shared: dict[tuple[Location, ...], _Places] = {}
         self._unswept: deque[array[int]] = deque()
@@ -189,6 +190,7 @@ class BlockLocations:
             location.marks ^= block_mark(block_id)
         self.version += 1
         self.no_longer_lost(added)
+        self.on_moved(added)
         return added
 
     def lose(self, block_id: int) -> None:
@@ -263,6 +265,8 @@ class BlockLocations:
                 kept.append(location)
             else:
                 location.take_off(block_id)
+        if len(kept) < len(_parts(entry)):
+            self.on_moved((block_id,))
         if not kept:
             self._entries.pop(block_id)
             if not self.unknown.forget(block_id):

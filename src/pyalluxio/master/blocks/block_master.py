@@ -95,6 +95,7 @@ class BlockMasterOptions(Struct, frozen=True):
     lease_count_max: int = 25
     lease_ttl_ms: int = 60_000
     register_stream_timeout_ms: int = 600_000
+    grants_read_leases: bool = False
 
     @classmethod
     def of(cls, conf: Configuration) -> BlockMasterOptions:
@@ -111,6 +112,9 @@ class BlockMasterOptions(Struct, frozen=True):
             lease_count_max=conf.integer("alluxio.master.worker.register.lease.count"),
             lease_ttl_ms=conf.duration_ms("alluxio.master.worker.register.lease.ttl"),
             register_stream_timeout_ms=conf.duration_ms("alluxio.master.worker.register.stream.response.timeout"),
+            # The audit log records a call before it is answered, which a worker cannot do.
+            grants_read_leases=conf.boolean("alluxio.master.read.leases.enabled")
+            and not conf.boolean("alluxio.master.audit.logging.enabled"),
         )
 
 

@@ -9,7 +9,7 @@ checks a file whenever it has changed or a worker has reported pages of it (`Blo
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
@@ -41,6 +41,7 @@ class PartialBlocks:
         self._holders: dict[WorkerId, Holder] = {}
         self._unchecked = BlockIds()  # ids of files
         self._checks_all = False
+        self.on_moved: Callable[[Sequence[int]], None] = lambda block_ids: None  # their pages have changed
 
     def of(self, block_id: int) -> tuple[HeldPages, ...]:
         """Return what each worker has of a block."""
@@ -65,6 +66,7 @@ class PartialBlocks:
                 held.append(HeldPages(self._holders.setdefault(worker_id, Holder(worker_id)), tier_alias, held_bytes))
                 self._unchecked.add(file_id_of_block(BlockId(block_id)))
             self._set(block_id, tuple(held))
+            self.on_moved((block_id,))
 
     def drop_worker(self, worker_id: WorkerId) -> bool:
         """Forget all pages of a worker; return whether it had reported any. `due_blocks` frees their memory."""

@@ -76,6 +76,7 @@ class RegisterFacts(Struct, frozen=True):
     report_session: int = 0
     report_number: int = 0
     run: int = 0
+    holds_leases: bool = False
 
 
 class DirectorySpace(Struct, frozen=True):
@@ -140,6 +141,7 @@ class Worker(Struct, eq=False):
     registration_count: int = 0  # completed ones; a worker registers again after a restart
     registered_ms: int = 0
     run: int = 0
+    holds_leases: bool = False
     active_streams: int | None = None  # None if the worker does not report it
     directories: Sequence[DirectorySpace] = ()
     only_there: int | None = None  # blocks to copy before it may stop; None until counted

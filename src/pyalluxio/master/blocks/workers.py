@@ -296,6 +296,7 @@ class WorkerRegistry:
         worker.registration_count += 1
         # An official worker registers once with each new leader, and again after a restart.
         worker.run = facts.run or -worker.registration_count
+        worker.holds_leases = facts.holds_leases
         self._see_removal(worker)
         worker.only_there = worker.active_streams = None
         worker.directories = ()

@@ -21,6 +21,7 @@ Rules, each asserted or tested:
    the real reply if that is within `OUTCOME_WAIT_S`. Until then this member neither serves nor campaigns.
 9. With fair queueing, the user whose operations have taken the least time is next, after masters and workers. While
    the server is shared, a batch ends at `SHARED_BATCH_TIME_S`, since it also holds up the reads of other users.
+10. No batch is proposed before the `Gate` lets it pass. An operation may wait for it first, outside the queue.
 
 Changes of role need no rebuild: at any time the state holds committed changes only.
 """
@@ -32,6 +33,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from functools import partial
 from types import GeneratorType
 from typing import Any, Protocol, TypeVar
 
@@ -89,6 +91,22 @@ class Journal(Leases, Protocol):
         """Report that the state cannot be written, so this member must not lead; "": it can be written again."""
 
 
+class Gate(Protocol):
+    """What a change waits for outside this master. A future fails when the leadership ends; None means no wait."""
+
+    def before_operation(self, named: Iterable[str]) -> asyncio.Future[None] | None:
+        """Prepare for a change of these paths, so that its batch is unlikely to wait."""
+
+    def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
+        """Return what a batch has to wait for."""
+
+    def complete(self, batch: Batch) -> None:
+        """Add entries to a batch that is proposed in this step."""
+
+    def committed(self, batch: Batch) -> None:
+        """Note the commit of the batch that was proposed last, in the same leadership."""
+
+
 class _Locked(Exception):
     """A path that the operation changes is locked by another operation; the caller waits outside the batch."""
 
@@ -109,6 +127,7 @@ class Pipeline:
         queue_length_max: int = QUEUE_LENGTH_MAX,
         outcome_wait_s: float = OUTCOME_WAIT_S,
         address_of: Callable[[str], str] = lambda peer: peer,
+        gate: Gate | None = None,
     ) -> None:
         """
         on_commit   changed inode ids, effects, and whether this member led; called before the replies leave
@@ -118,6 +137,7 @@ class Pipeline:
         self._store = store
         self._journal = journal
         self._locks = locks
+        self._gate = gate
         self._on_commit = on_commit
         self._on_fatal = on_fatal
         self._on_leading = on_leading
@@ -247,9 +267,28 @@ class Pipeline:
         if len(self._queue) >= self._queue_length_max:
             raise Busy
         job = Job(operation, paths, own_lock, asyncio.get_running_loop().create_future())
+        named = paths or (() if own_lock is None else own_lock.paths)
+        wait = self._gate.before_operation(named) if named and self._gate is not None else None
+        if wait is None:
+            self._push(job)
+        else:
+            wait.add_done_callback(partial(self._push_after, job, self._ends))
+        return job.future
+
+    def _push(self, job: Job) -> None:
         self._queue.push(job.user, job)
         self._schedule()
-        return job.future
+
+    def _push_after(self, job: Job, ends: int, wait: asyncio.Future[None]) -> None:
+        if wait.exception() is None and ends == self._ends:
+            self._push(job)
+        else:
+            settle(job, None, self.not_leading())
+
+    async def prepare(self, paths: Iterable[str]) -> None:
+        """Wait for the gate before an operation that changes paths without naming them. Raises NotLeader."""
+        if self._gate is not None and (wait := self._gate.before_operation(paths)) is not None:
+            await wait
 
     # --- batches ---------------------------------------------------------------------------------------------------
 
@@ -289,6 +328,7 @@ class Pipeline:
                     batch.last_writer = job
                     if job.runs_alone:
                         break
+            wait = self._gate.before_proposal(batch) if batch.entries and self._gate is not None else None
         except _BatchFailed as spoilt:
             log.exception("An operation failed after it had changed the open batch; the batch runs again without it.")
             settle(spoilt.job, None, Internal(_INTERNAL_ERROR))
@@ -311,7 +351,20 @@ class Pipeline:
             assert not batch.replies
             self._schedule()
             return
-        self._propose(batch)
+        if wait is None:
+            self._propose(batch)
+        else:
+            self._batch = batch
+            wait.add_done_callback(partial(self._propose_after, batch))
+
+    def _propose_after(self, batch: Batch, wait: asyncio.Future[None]) -> None:
+        error = wait.exception()
+        if self._batch is batch:
+            self._batch = None
+            if error is None:
+                self._propose(batch)
+            else:
+                self._abort(batch, error)
 
     def _run(self, job: Job, batch: Batch) -> bool:
         """Run one operation, or the next chunk of one; return whether more chunks follow."""
@@ -390,6 +443,17 @@ class Pipeline:
         self._schedule()
 
     def _propose(self, batch: Batch) -> None:
+        try:
+            if self._gate is not None:
+                self._gate.complete(batch)
+        except StoreFailed as failure:
+            self._abort(batch, NotLeader(str(failure)))
+            self._store_failed(failure)
+            return
+        except BaseException as error:
+            self._abort(batch, Internal(_INTERNAL_ERROR))
+            self._stop(error)
+            return
         batch.data = b"".join(batch.parts)
         try:
             future = self._journal.propose(batch.data)
@@ -454,7 +518,10 @@ class Pipeline:
             self._is_ready = False
             self._on_leading(False)
         batch = self._batch
-        if batch is not None and not batch.is_detached:
+        if batch is not None and not batch.data:  # it waits at the gate
+            self._batch = None
+            self._abort(batch, self.not_leading())
+        elif batch is not None and not batch.is_detached:
             batch.tx.abort()
             batch.is_detached = True
             asyncio.get_running_loop().call_later(self._outcome_wait_s, self._stop_waiting, batch)
@@ -617,6 +684,8 @@ class Pipeline:
         changed = batch.tx.commit()
         self._unwritten_configuration = None
         self._batch = None
+        if self._gate is not None:
+            self._gate.committed(batch)
         self._finish(batch, changed)
 
     def _apply(self, entries: Iterable[CommittedEntry], own: Batch | None) -> CommittedEntry:

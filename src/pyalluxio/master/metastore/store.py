@@ -484,6 +484,9 @@ class LmdbTx:
             self._flush(table)
         return _scan(self._transaction, self._databases, table, start, end, reverse)
 
+    def changed_inodes(self) -> Iterable[int]:
+        return self._flushed_inodes | self._dirty[INODES.name]
+
     def commit(self) -> frozenset[int]:
         """Make all changes visible atomically; return the ids of the changed inodes.
 

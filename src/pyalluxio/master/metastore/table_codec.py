@@ -260,6 +260,15 @@ _TEXTS = _by_text(_same, _same)
 # Every call of a worker reads the cluster's id.
 _TEXTS.decode = lru_cache(maxsize=16)(_TEXTS.decode)
 
+_PATHS_BY_NUMBER = Codec(
+    _int_text_key,
+    lambda key, value: key[1].encode(),
+    _decode_flag,
+    lambda key, data: (int.from_bytes(key[:8], "big"), data.decode()),
+    has_buckets=True,
+    head_bytes=8,
+)
+
 CODECS: dict[str, Codec] = {
     tables.INODES.name: _by_int(inode_codec.encode, inode_codec.decode),
     tables.EDGES.name: Codec(_int_text_key, _encode_edge, _decode_edge, _edge_of, has_buckets=True, head_bytes=8),
@@ -282,14 +291,8 @@ CODECS: dict[str, Codec] = {
         _int_of,
     ),
     tables.PATH_PROPERTIES.name: _by_text(_same, _same),
-    tables.SYNC_POINTS.name: Codec(
-        _int_text_key,
-        lambda key, value: key[1].encode(),
-        _decode_flag,
-        lambda key, data: (int.from_bytes(key[:8], "big"), data.decode()),
-        has_buckets=True,
-        head_bytes=8,
-    ),
+    tables.SYNC_POINTS.name: _PATHS_BY_NUMBER,
+    tables.LEASES.name: _PATHS_BY_NUMBER,
     tables.SYNC_TX_IDS.name: _by_int(_SIGNED.pack, _decode_signed),
     tables.LOAD_JOBS.name: _by_text(_load_job_to_json, _load_job_from_json),
     tables.JOBS.name: _struct_by_int(JobEntry),

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable, Mapping
 
 from pyalluxio.conf import Configuration
@@ -38,6 +39,10 @@ class AccessTimes:
 
     def __len__(self) -> int:
         return len(self._pending)
+
+    def due_ms(self, last_accessed_ms: int) -> float:
+        """Return after when an access changes this time."""
+        return last_accessed_ms + self._precision_ms if self._is_enabled else math.inf
 
     def note(self, inode_id: int, last_accessed_ms: int, now_ms: int) -> None:
         """Record an access to an inode whose last access time is known."""

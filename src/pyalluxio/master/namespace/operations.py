@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Protocol, TypeVar
@@ -59,7 +59,7 @@ from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BU
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep
 from pyalluxio.master.state import operation_ids
-from pyalluxio.master.state.ids import IdAllocator
+from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
 from pyalluxio.master.state.tx import INODES, Store
@@ -99,6 +99,10 @@ class Locations(Protocol):
         """Note that blocks without a file have got one: from now on they count as lost if their copies vanish."""
 
 
+async def _no_recall(path: str) -> None:
+    """Do nothing."""
+
+
 class FileSystemMaster:
     """Runs operations against the state and the under storages, on the leading master."""
 
@@ -125,6 +129,8 @@ class FileSystemMaster:
         self.published = PublishedFiles(self._published_of)
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
+        self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
+        self.choose_container: ChooseContainer | None = None
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         self.current_names = CurrentNames(self.view, locks)
         self.under_storages = UnderStorages(
@@ -255,15 +261,15 @@ class FileSystemMaster:
         """Continue at the journaled limits of ids, for a new term."""
         self._ids = None
 
-    def journaled_file_id(self, view: ReadContext) -> int | None:
+    def journaled_file_id(self, view: ReadContext, path: str = "") -> int | None:
         """Return an id that no leader will give to another file; None if that needs a commit."""
-        return None if self._ids is None else self._ids.journaled_file(view.tx)
+        return None if self._ids is None else self._ids.journaled_file(view.tx, path)
 
     def context_of(self, batch: Batch, user: str | None = None) -> OpContext:
         """Return the context of an operation in a batch."""
         name, groups, terms = self._caller(user)
         if self._ids is None:
-            self._ids = IdAllocator(batch.tx)
+            self._ids = IdAllocator(batch.tx, choose=self.choose_container)
         now_ms = self.clock.now_ms()
         return OpContext(
             tx=batch.tx,
@@ -472,6 +478,8 @@ class FileSystemMaster:
         """Run an operation that returns blocks to free, and make the workers free them."""
         result = await self.write_long(user, path, start)
         self._locations.drop(result.block_ids)
+        if result.block_ids:
+            await self.recall(path)
         if result.error is not None:
             raise result.error
 

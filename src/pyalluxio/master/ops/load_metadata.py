@@ -281,7 +281,7 @@ def _add_file(
 ) -> int:
     acl, _ = _acl_of(context, parent, status, mount, is_directory=False)
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
-    inode_id = context.ids.file(context.tx, context.emit) if options.file_id is None else options.file_id
+    inode_id = context.ids.file(context.tx, context.emit, path) if options.file_id is None else options.file_id
     lengths = block_lengths(status.length_bytes, options.block_size_bytes)
     blocks = tuple(block_id(container_id(inode_id), number) for number in range(len(lengths)))
     for block, length in zip(blocks, lengths, strict=True):

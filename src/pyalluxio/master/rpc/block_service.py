@@ -428,6 +428,7 @@ class BlockMasterWorkerService:
             report_session=request.reportSession,
             report_number=request.reportNumber,
             run=request.run,
+            holds_leases=request.holdsLeases and self._blocks.options.grants_read_leases,
         )
         return self._blocks.registry.begin_registration(request.workerId, facts, self._blocks.clock.now_ms())
 
@@ -508,6 +509,8 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int) -> pb.WorkerInfo:
         release = re.match(r"(\d{1,4})\.(\d{1,4})", worker.revision)  # an official worker has the id of a commit
         if release and (int(release[1]), int(release[2])) >= (0, 3):
             info.storesAttributes = info.cachesPages = True
+        if worker.holds_leases:
+            info.holdsLeases = True
     if wanted(field.NUM_VCPU):
         info.numVCpu = worker.vcpu_count
     return info

@@ -46,6 +46,7 @@ from pyalluxio.master.state.tx import (
     JOB_FAILURES,
     JOB_PROGRESS,
     JOBS,
+    LEASES,
     LOAD_JOBS,
     MOUNTS,
     NEXT_SEQUENCE,
@@ -61,6 +62,7 @@ from pyalluxio.master.state.tx import (
     UFS_MODES,
     Tx,
 )
+from pyalluxio.path import has_prefix
 
 DEFAULT_MODE = 0o777
 
@@ -495,6 +497,14 @@ def _publication(tx: Tx, entry: e.PublicationEntry, effects: list[Effect]) -> No
     tx.put(PUBLICATIONS, (entry.file_id, entry.number), entry)
 
 
+def _lease(tx: Tx, entry: e.LeaseEntry, effects: list[Effect]) -> None:
+    for key, _ in list(tx.scan(LEASES, (entry.holder, ""), (entry.holder + 1, ""))):
+        if has_prefix(key[1], entry.path):
+            tx.delete(LEASES, key)
+    if entry.is_held:
+        tx.put(LEASES, (entry.holder, entry.path), True)
+
+
 def _publication_closed(tx: Tx, entry: e.PublicationClosedEntry, effects: list[Effect]) -> None:
     tx.delete(PUBLICATIONS, (entry.file_id, entry.number))
 
@@ -595,6 +605,7 @@ _HANDLERS: dict[type, Callable[[Tx, Any, list[Effect]], None]] = {
     e.TokenRemovedEntry: _token_removed,
     e.CertificateRevokedEntry: _certificate_revoked,
     e.CertificateRestoredEntry: _certificate_restored,
+    e.LeaseEntry: _lease,
     e.PublicationEntry: _publication,
     e.PublicationClosedEntry: _publication_closed,
     e.AsyncPersistRequestEntry: _async_persist_request,

@@ -45,6 +45,8 @@ class Feature(Enum):
     # An older leader could not read such an intent.
     PERMISSION_OPTIONS = (4, "an interrupted call keeps the ACL of a replaced file, and its sticky bit and umask")
     PUBLICATIONS = (4, "writes to an under storage are journaled until their outcome is settled")
+    # An older leader would change files without recalling them.
+    LEASES = (4, "workers answer for paths under leases")
 
     @property
     def level(self) -> int:

@@ -19,11 +19,17 @@ from pyalluxio.master.state.tx import CONTAINER_LIMIT, COUNTERS, DIRECTORY_CONTA
 
 CONTAINER_RESERVATION = 1000
 
+# Takes the path of a file and a function that draws a new container, or None; returns an unused one of those drawn.
+ChooseContainer = Callable[[str, Callable[[], int | None]], int | None]
+
 
 class IdAllocator:
     """Allocates ids for one term of leadership; `emit` first records what must outlive it."""
 
-    def __init__(self, tx: ReadTx, reservation: int = CONTAINER_RESERVATION) -> None:
+    def __init__(
+        self, tx: ReadTx, reservation: int = CONTAINER_RESERVATION, choose: ChooseContainer | None = None
+    ) -> None:
+        self._choose = choose
         self._next_container = tx.get(COUNTERS, CONTAINER_LIMIT) or 0
         self._reservation = reservation
         self._directory_container: int | None = None
@@ -38,16 +44,26 @@ class IdAllocator:
         self._next_container = container + 1
         return container
 
-    def file(self, tx: ReadTx, emit: Callable[[Entry], None]) -> int:
-        """Return the id of a new file."""
-        return file_id(self.container(tx, emit))
+    def file(self, tx: ReadTx, emit: Callable[[Entry], None], path: str = "") -> int:
+        """Return the id of a new file; with the `path` of a file that is loaded, one that suits it."""
+        chosen = self._choose(path, lambda: self.container(tx, emit)) if path and self._choose else None
+        # A container that was drawn earlier may belong to the limit of an aborted batch.
+        if chosen is None or chosen >= (tx.get(COUNTERS, CONTAINER_LIMIT) or 0):
+            chosen = self.container(tx, emit)
+        return file_id(chosen)
 
-    def journaled_file(self, committed: ReadTx) -> int | None:
+    def journaled_file(self, committed: ReadTx, path: str = "") -> int | None:
         """Return the id of a new file without an entry; None if the ids below the committed limit are used up."""
-        if self._next_container >= (committed.get(COUNTERS, CONTAINER_LIMIT) or 0):
-            return None
-        self._next_container += 1
-        return file_id(self._next_container - 1)
+        limit = committed.get(COUNTERS, CONTAINER_LIMIT) or 0
+
+        def draw() -> int | None:
+            if self._next_container >= limit:
+                return None
+            self._next_container += 1
+            return self._next_container - 1
+
+        chosen = self._choose(path, draw) if path and self._choose else draw()
+        return None if chosen is None or chosen >= limit else file_id(chosen)
 
     def directory(self, tx: ReadTx, emit: Callable[[Entry], None]) -> int:
         """Return the id of a new directory; emits the next one."""

@@ -54,6 +54,7 @@ JOB_PROGRESS: Table[int, JobProgressEntry] = Table("job_progress")  # without th
 JOB_FAILURES: Table[tuple[int, int], tuple[str, str, int]] = Table("job_failures")  # path, reason, status code
 TOKENS: Table[str, TokenEntry] = Table("tokens")  # by the hash of the secret
 REVOKED_CERTIFICATES: Table[str, int] = Table("revoked_certificates")  # serial number -> since when, in ms
+LEASES: Table[tuple[int, str], bool] = Table("leases")  # (holder, top of a tree); not in backups
 META: Table[str, bytes] = Table("meta", journaled=False)  # applied index and term, Raft configuration
 
 TABLES: tuple[Table[Any, Any], ...] = (
@@ -82,6 +83,7 @@ TABLES: tuple[Table[Any, Any], ...] = (
     TOKENS,
     REVOKED_CERTIFICATES,
     PUBLICATIONS,
+    LEASES,
     META,
 )
 
@@ -135,6 +137,9 @@ class Tx(ReadTx, Protocol):
 
 class WriteTx(Tx, Protocol):
     """A `Tx` that the pipeline can end."""
+
+    def changed_inodes(self) -> Iterable[int]:
+        """Return the ids of the inodes that were written or deleted so far."""
 
     def commit(self) -> frozenset[int]:
         """Make all changes visible atomically; return the ids of the changed inodes."""

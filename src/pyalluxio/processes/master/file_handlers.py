@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from pyalluxio.master.master import Master
 from pyalluxio.master.rpc.files import file_service
 from pyalluxio.master.rpc.files.file_service import FileSystemMasterClientService
 from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
+from pyalluxio.master.rpc.files.lease_service import LeaseService
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
 from pyalluxio.master.rpc.security.audited_calls import ADMINISTRATION, IN_SECURE_MODE, Audited
 from pyalluxio.master.rpc.security.audited_refusals import Refusals
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.rpc.security.reachable_paths import only_reachable
 from pyalluxio.web.actions.job_actions import Audit, without_audit
-from pyalluxio.wire import holds
+from pyalluxio.wire import holds, leases
 from pyalluxio.wire.auth import grants
 from pyalluxio.wire.server.dispatcher import OnRefused
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.own_cluster import of_own_cluster
 
 
-def file_handlers(master: Master) -> list[Handler]:
-    """Return the handlers of `FileSystemMasterClientService`, `HoldService`, and in secure mode `GrantService`."""
+def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handler]] = handlers_of) -> list[Handler]:
+    """Return the handlers of `FileSystemMasterClientService`, `HoldService`, `LeaseService` and `GrantService`.
+
+    of_workers  makes the handlers of a service that only workers may call
+    """
     infos = InfoBytes(master.block_master.registry.shown)
     service = FileSystemMasterClientService(
         master.file_system, master.metadata, infos, master.loads, master.jobs, master.are_readable, master.publications
@@ -40,6 +44,10 @@ def file_handlers(master: Master) -> list[Handler]:
         handlers = [cached(handler, cache) if handler.method.name == "GetStatus" else handler for handler in handlers]
     # Outermost, so that a cached reply is confirmed like a new one.
     guarded = master.calls.guarded(handlers)
+    leasing = LeaseService(
+        master.conf, master.file_system, master.metadata, master.recalls, master.leases, service.grants
+    )
+    guarded += of_workers(leases.SERVICE, leasing)
     audited = _audited(master)
     return guarded if audited is None else audited.all(guarded)
 

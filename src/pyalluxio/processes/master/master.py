@@ -353,6 +353,7 @@ class MasterProcess:
         finally:
             log.info("The master stops.")
             # Time for running calls to end; a call that waits for a storage would delay the exit.
+            master.recalls.stop()
             giving_up = asyncio.get_running_loop().call_later(STOP_GRACE_S, master.file_system.give_up)
             await asyncio.gather(server.stop(STOP_GRACE_S), job_port.stop(STOP_GRACE_S))
             await official.close()

@@ -17,6 +17,7 @@ from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.cluster import shares
 from pyalluxio.master.cluster.cache_use import samples_of
 from pyalluxio.master.jobs.job import JobKind
+from pyalluxio.master.leases.recalls import LeaseCounts
 from pyalluxio.master.master import Master
 from pyalluxio.master.metastore.durable_state import DurableState
 from pyalluxio.master.metastore.journal_disk import JournalDisk, JournalDiskWatch
@@ -201,6 +202,9 @@ def own_counters(master: Master) -> dict[str, float]:
         "Master.AsyncPersistFileCount": master.persistence.persisted_count,
         "Master.AsyncPersistSuccess": master.persistence.persisted_count,
         "Master.FilesPersisted": master.persistence.persisted_count,
+        "Master.LeaseExpiries": master.recalls.counts.expiries,
+        "Master.LeaseRecalls": master.recalls.counts.recalls,
+        "Master.LeasedStatuses": master.recalls.counts.statuses,
         "Master.FilesReverted": master.file_system.reverted_count,
         "Master.JobLoadBlockCount": loads.block_count,
         "Master.JobLoadBlockFail": loads.refusal_count,
@@ -229,6 +233,7 @@ def clear_counters(master: Master) -> None:
     master.persistence.persisted_count = master.persistence.failure_count = 0
     master.file_system.reverted_count = 0
     master.loads.clear_totals()
+    master.recalls.counts = LeaseCounts()
     master.metadata.sync_counts = SyncCounts()
     master.metadata.revalidation.counts = RevalidationCounts()
     master.metadata.absent.hits = master.metadata.absent.misses = 0

@@ -185,7 +185,7 @@ def handlers(parts: Parts) -> list[Handler]:
     ]
     return [
         *version_handlers(master, parts.members, parts.refusal),
-        *file_handlers(master),
+        *file_handlers(master, of_workers),
         *master.calls.guarded(of_the_leader),
         *of_workers(
             "alluxio.grpc.block.BlockMasterWorkerService",

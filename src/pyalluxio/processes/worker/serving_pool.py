@@ -128,7 +128,7 @@ class ServingPool:
     async def _run_one(self) -> str:
         """Run a process, and return how it ended. By then its locks are released."""
         try:
-            process, connection = _spawn()
+            process, connection = _spawn(self._settings.leases or ())
         except OSError as error:
             return f"A serving process could not be started: {error.strerror}"
         log.info("Started serving process %d", process.pid)
@@ -152,7 +152,7 @@ class ServingPool:
         return f"Serving process {process.pid} {how}"
 
 
-def _spawn() -> tuple[subprocess.Popen[bytes], socket.socket]:
+def _spawn(inherited: tuple[int, ...]) -> tuple[subprocess.Popen[bytes], socket.socket]:
     """Start a process; its output is that of the worker, and nothing in its environment makes it look like one."""
     left_out = (ready.READY_FILE_VARIABLE, handover.OVERRIDES_VARIABLE)
     environ = {name: value for name, value in os.environ.items() if name not in left_out}
@@ -162,7 +162,7 @@ def _spawn() -> tuple[subprocess.Popen[bytes], socket.socket]:
     with theirs:
         try:
             # On the event loop's thread: the kernel kills the process when the thread that started it ends.
-            return subprocess.Popen(command, stdin=theirs.fileno(), env=environ), ours
+            return subprocess.Popen(command, stdin=theirs.fileno(), env=environ, pass_fds=inherited), ours
         except OSError:
             ours.close()
             raise

@@ -68,6 +68,7 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.disk.storage_check import StorageCheck
 from pyalluxio.worker.disk.tier_config import permissions, tier_directories
+from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.masters.block_lengths import LengthCheck, lengths_of, many_lengths_of
 from pyalluxio.worker.masters.heartbeat import ReportSettings
@@ -196,7 +197,10 @@ async def _serve(conf: Configuration) -> None:
         on_exit.push_async_callback(mounts.close)
         # The address holds the RPC port, which is known once the server listens; the server needs the reporter.
         address = common_pb2.WorkerNetAddress()
-        report_settings = _report_settings(conf)
+        leases = LeaseTable()
+        renewals = Renewals(leases, link.once)
+        renewals.open(conf.size_bytes("alluxio.worker.lease.table.size"))
+        report_settings = _report_settings(conf, holds_leases=renewals.shared is not None)
         reporting = Reporting(
             link,
             blocks,
@@ -270,7 +274,6 @@ async def _serve(conf: Configuration) -> None:
         versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
         handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
-        leases = LeaseTable()
         hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None)
         on_exit.callback(hits.close)
         server = await _listen(conf, port, handlers, groups, verifier, times)
@@ -286,7 +289,7 @@ async def _serve(conf: Configuration) -> None:
             server.shares,
             hits,
         )
-        pool = ServingPool(process_count - 1, settings, lender, times, blocks.given_up)
+        pool = ServingPool(process_count - 1, settings._replace(leases=renewals.shared), lender, times, blocks.given_up)
         # Once the last stream has ended: until then writers commit their blocks.
         on_exit.push_async_callback(reporting.announce_stop)
         on_exit.push_async_callback(cache_requests.close)
@@ -312,11 +315,13 @@ async def _serve(conf: Configuration) -> None:
             conf.size_bytes("alluxio.worker.block.scrub.rate"),
             conf.duration_ms("alluxio.worker.block.scrub.interval") / 1000,
         )
+        on_exit.push_async_callback(renewals.close)  # first, since recalls are no longer answered
         await _all_of(
             pool.watch(),
             hits.counter.run(),
             reporting.run(),
             pins.run(),
+            renewals.run(lambda: reporting.worker_id),
             shares.run(),
             persister.run(),
             persister.watch(),
@@ -544,7 +549,7 @@ def _same_master(conf: Configuration, one: str, other: str) -> bool:
     return port == other_port and conf.machine.same_host(host, other_host)
 
 
-def _report_settings(conf: Configuration) -> ReportSettings:
+def _report_settings(conf: Configuration, *, holds_leases: bool = False) -> ReportSettings:
     return ReportSettings(
         interval_s=conf.duration_ms("alluxio.worker.block.heartbeat.interval") / 1000,
         rpc_timeout_s=_timeout_s(conf, REPORT_TIMEOUT_S),
@@ -552,6 +557,7 @@ def _report_settings(conf: Configuration) -> ReportSettings:
         blocks_per_message_max=conf.integer("alluxio.worker.register.stream.batch.size"),
         register_deadline_s=conf.duration_ms("alluxio.worker.register.stream.deadline") / 1000,
         asks_for_lease=conf.boolean("alluxio.worker.register.lease.enabled"),
+        holds_leases=holds_leases,
         build_version=conf.text("alluxio.version"),
     )
 

@@ -25,6 +25,7 @@ from pyalluxio.wire.server.handlers import Handler
 from pyalluxio.wire.server.options import authenticator, server_options
 from pyalluxio.wire.server.sasl_service import SharedLogins
 from pyalluxio.wire.server.server import Server
+from pyalluxio.worker.leases.table import Shared
 
 log = logging.getLogger(__name__)
 
@@ -51,6 +52,7 @@ class Settings(NamedTuple):
     calls: Sequence[tuple[str, str, bool]]
     gc_threshold: tuple[int, int, int]
     offer: Offer | None = None
+    leases: Shared | None = None
 
 
 def verifier_if_secure(conf: Configuration) -> Verifier | None:

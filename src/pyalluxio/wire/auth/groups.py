@@ -43,6 +43,13 @@ class GroupMapping:
             self._cache.popitem(last=False)
         return found
 
+    def refresh(self, user: str) -> float:
+        """Resolve a user again if half of the cache's time is over; return for how many seconds the groups count."""
+        if user in self._cache and self._cache[user][0] - self._monotonic_s() < self._cache_s / 2:
+            del self._cache[user]
+        self.groups(user)
+        return self._cache[user][0] - self._monotonic_s()
+
 
 def belongs(groups: Collection[str], supergroup: str) -> bool:
     """Return whether one of the groups is the supergroup, which may be a list separated by commas."""

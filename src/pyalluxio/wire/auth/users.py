@@ -94,6 +94,12 @@ def text_of(user: str) -> str:
     return user + _SEPARATOR + json.dumps(terms, separators=(",", ":")).replace("$", "\\u0024")
 
 
+@lru_cache(maxsize=4096)
+def holder_of(identity: Identity) -> str:
+    """Return the user and the terms of a login, to which its grants are bound."""
+    return text_of(user_of(identity))
+
+
 def from_text(text: str) -> str:
     """Return the user of `text_of`. Raises InvalidArgument."""
     name, has_terms, rest = text.rpartition(_SEPARATOR)

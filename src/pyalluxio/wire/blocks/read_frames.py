@@ -47,6 +47,7 @@ WITH_STATUS: Final = 4  # even if the range is sent
 WITH_ATTRIBUTES: Final = 8  # answer MISS unless the status has the attributes of the object
 NO_CACHE: Final = 16  # the read type
 KEEPS_ACCESS_TIME: Final = 32
+FOLDERS: Final = 64  # answer for a folder, too; its times and its number of children may be a moment old
 
 DATA_BYTES_MAX: Final = 1 << 20
 TEXT_BYTES_MAX: Final = 16 << 20

@@ -527,7 +527,7 @@ class RegisterWorkerPOptions(_message.Message):
     def __init__(self, configs: _Optional[_Iterable[_Union[_common_pb2.ConfigProperty, _Mapping]]] = ..., buildVersion: _Optional[_Union[_common_pb2.BuildVersion, _Mapping]] = ..., numVCpu: _Optional[int] = ...) -> None: ...
 
 class RegisterWorkerPRequest(_message.Message):
-    __slots__ = ("workerId", "storageTiers", "totalBytesOnTiers", "usedBytesOnTiers", "currentBlocksOnTiers", "options", "lostStorage", "currentBlocks", "reportSession", "reportNumber", "run", "partialBlockIds", "partialBytes", "partialTiers")
+    __slots__ = ("workerId", "storageTiers", "totalBytesOnTiers", "usedBytesOnTiers", "currentBlocksOnTiers", "options", "lostStorage", "currentBlocks", "reportSession", "reportNumber", "run", "holdsLeases", "partialBlockIds", "partialBytes", "partialTiers")
     class TotalBytesOnTiersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -567,6 +567,7 @@ class RegisterWorkerPRequest(_message.Message):
     REPORTSESSION_FIELD_NUMBER: _ClassVar[int]
     REPORTNUMBER_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
+    HOLDSLEASES_FIELD_NUMBER: _ClassVar[int]
     PARTIALBLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     PARTIALBYTES_FIELD_NUMBER: _ClassVar[int]
     PARTIALTIERS_FIELD_NUMBER: _ClassVar[int]
@@ -581,10 +582,11 @@ class RegisterWorkerPRequest(_message.Message):
     reportSession: int
     reportNumber: int
     run: int
+    holdsLeases: bool
     partialBlockIds: _containers.RepeatedScalarFieldContainer[int]
     partialBytes: _containers.RepeatedScalarFieldContainer[int]
     partialTiers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, workerId: _Optional[int] = ..., storageTiers: _Optional[_Iterable[str]] = ..., totalBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., currentBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[RegisterWorkerPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., currentBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., run: _Optional[int] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, workerId: _Optional[int] = ..., storageTiers: _Optional[_Iterable[str]] = ..., totalBytesOnTiers: _Optional[_Mapping[str, int]] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., currentBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[RegisterWorkerPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., currentBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., run: _Optional[int] = ..., holdsLeases: _Optional[bool] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RegisterWorkerPResponse(_message.Message):
     __slots__ = ()

@@ -97,6 +97,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
+    "pyalluxio.lease.LeaseService": {NODE: "RenewLease ReportReads"},
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
     "pyalluxio.quota.QuotaService": {SUPERUSER: "SetQuota RemoveQuota ListQuotas"},
     "pyalluxio.quota.ShareService": {NODE: "SyncShares"},

@@ -26,10 +26,10 @@ from pyalluxio.errors import AlluxioError, Unauthenticated
 from pyalluxio.ids import BlockId
 from pyalluxio.obs.request_id import current_request
 from pyalluxio.wire.auth.sasl import ChannelRegistry, Identity
+from pyalluxio.wire.auth.users import holder_of
 from pyalluxio.wire.gen.grant_pb2 import DescriptorRequest, DescriptorResponse
 from pyalluxio.wire.links.descriptor_socket import peer_user_id, receive, send
 from pyalluxio.wire.server.handlers import Call
-from pyalluxio.worker.access.rights import holder_of
 from pyalluxio.worker.disk.open_blocks import BlockReader
 
 log = logging.getLogger(__name__)

@@ -15,14 +15,13 @@ import asyncio
 import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable
-from functools import lru_cache
 from itertools import islice
 from typing import Any, NamedTuple
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, ResourceExhausted, Status, Unavailable, from_status
-from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import QUESTIONS_MAX, GrantKey, key_id_of
 from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.users import holder_of
 from pyalluxio.wire.gen import grant_pb2 as pb
 
 KEPT_MAX = 20_000
@@ -59,12 +58,6 @@ class _Signer(NamedTuple):
 class _Asker(NamedTuple):
     user: str
     connection_user: str
-
-
-@lru_cache(maxsize=4096)
-def holder_of(identity: Identity) -> str:
-    """Return the user and the terms of a login, to which its grants are bound."""
-    return users.text_of(users.user_of(identity))
 
 
 class Rights:

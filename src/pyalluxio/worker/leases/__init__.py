@@ -1,1 +1,9 @@
-"""A worker answers for paths under leases from the leader; see docs/internals/leases.md."""
+"""A worker answers for paths under leases from the leader; see docs/internals/leases.md.
+
+| module | runs in | contains |
+| --- | --- | --- |
+| `table` | every process | the lookup of a hit, and the format of the shared table |
+| `table_writer` | main process | applies the leader's replies to that table |
+| `tenure` | main process | the rules: until when the table is valid. Pure |
+| `renewals` | main process | the calls to the leader |
+"""

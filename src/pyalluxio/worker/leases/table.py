@@ -1,14 +1,70 @@
-"""The statuses with which a worker may answer, as each of its processes reads them."""
+"""The statuses with which a worker may answer, as each of its processes reads them.
+
+They are in one LMDB file in memory, which only the main process writes. A lookup sees one transaction, takes no lock,
+and asks no other process. So a recall is complete with its commit, even while a serving process is paused.
+
+    HEAD              the lease
+    a path            its `Leased`
+    `permit_key(…)`   until when a user may read the files with certain ACLs
+
+What the leader should know about the lookups goes to the main process in datagrams, some of which may be lost.
+"""
 
 from __future__ import annotations
 
-from msgspec import Struct
+import asyncio
+import math
+import os
+import tempfile
+import time
+from contextlib import suppress
+from functools import lru_cache, partial
+from hashlib import blake2b
+from pathlib import Path
+from typing import Any, Final, NamedTuple
 
+import lmdb
+from msgspec import Struct, msgpack
+
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.auth.grants import GrantKey
 from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.blocks.read_frames import FOLDERS, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES
+from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
+from pyalluxio.wire.gen.grant_pb2 import Grant
+from pyalluxio.wire.leases import PATH_BYTES_MAX
+
+HEAD: Final = b"#"
+NOTES_MAX: Final = 100  # in one datagram
+USES_MAX: Final = 64
+NOTE_MISSES_S: Final = 0.002
+NOTE_HITS_S: Final = 0.2
+PERMIT_AHEAD_S: Final = 10.0
+GUEST_AHEAD_S: Final = 2.0
+
+# Unlike the monotonic clock, it goes on while the host is suspended.
+boot_time_s = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+
+
+class Shared(NamedTuple):
+    """The descriptors that a serving process inherits."""
+
+    data: int
+    lock: int
+    notes: int
+
+
+class Head(Struct, array_like=True, gc=False):
+    """hidden  prefixes of recalled paths that are not all deleted yet"""
+
+    until_s: float = -math.inf
+    hidden: tuple[bytes, ...] = ()
+    grant_key: bytes = b""
+    grant_expires_ms: int = 0
 
 
 class Leased(Struct, array_like=True, gc=False):
-    """A complete file that the caller may read.
+    """A complete file that the caller may read, or a folder. The last fields are those of `Status` in lease.proto.
 
     has_replicas  several workers have one of its blocks
     stamp         a hash of `status`; never 0
@@ -23,14 +79,136 @@ class Leased(Struct, array_like=True, gc=False):
     ufs_path: str
     stamp: int
     status: bytes
+    is_folder: bool = False
+    mount_id: int = 0
+    fresh_s: float = -math.inf
+    age_s: float = 0.0
+    access_due_s: float = math.inf
+    acls: bytes = b""
+    grant: bytes = b""
+    lacks_attributes: bool = False
+
+
+decode_leased = msgpack.Decoder(Leased).decode
+_decode_head = msgpack.Decoder(Head).decode
+_grant_key = lru_cache(maxsize=2)(GrantKey)
+
+
+def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
+    """Open the table, once in a process; without a size, for reading. Raises OSError and lmdb.Error."""
+    with tempfile.TemporaryDirectory() as folder:  # LMDB opens its files by name
+        Path(folder, "data.mdb").symlink_to(f"/proc/self/fd/{shared.data}")
+        Path(folder, "lock.mdb").symlink_to(f"/proc/self/fd/{shared.lock}")
+        return lmdb.open(folder, map_size=size_bytes, readonly=not size_bytes, sync=False, max_readers=512)
+
+
+@lru_cache(maxsize=4096)
+def permit_key(user: str, acls: bytes) -> bytes:
+    return b"?" + blake2b(msgpack.encode((user, acls)), digest_size=20).digest()
 
 
 class LeaseTable:
     """One for each process. It is empty until it is attached to the worker's shared table."""
+
+    def __init__(self) -> None:
+        self._environment: Any = None
+        self._socket = -1
+        self._notes: list[tuple[str, Any]] = []  # each with the name of its field in `Reads`
+        self._used: set[bytes] = set()
+        self._is_sending_soon = False
+
+    def attach(self, shared: Shared, environment: Any = None) -> None:
+        """Read the shared table from now on; the main process passes the `environment` that it writes."""
+        self._environment = open_environment(shared) if environment is None else environment
+        self._socket = shared.notes
+
+    def detach(self) -> None:
+        self._send_notes()
+        self._environment, self._socket = None, -1
 
     def find(self, path: bytes, identity: Identity, flags: int) -> Leased | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
         flags  of a PATH in `read_frames`
         """
-        return None
+        if self._environment is None or len(path) > PATH_BYTES_MAX or path[:1] != b"/":
+            return None
+        with self._environment.begin() as tx:
+            head, record, now_s = _decode_head(tx.get(HEAD)), tx.get(path), boot_time_s()
+            if record is None or path.startswith(head.hidden):
+                self._note_miss("missed", path)
+                return None
+            leased = decode_leased(record)
+            if now_s >= head.until_s or now_s >= leased.fresh_s:
+                self._note_miss("expired", path)
+                return None
+            if leased.acls and not self._has_permit(tx, identity, leased.acls, now_s):
+                return None
+        if identity.paths and not users.terms_of(users.user_of(identity)).covers(path.decode()):
+            return None
+        if (leased.is_folder and not flags & FOLDERS) or (leased.lacks_attributes and flags & WITH_ATTRIBUTES):
+            return None
+        if len(self._used) < USES_MAX and path not in self._used:
+            self._note_use(path, leased, now_s)
+        if now_s > leased.access_due_s and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
+            self._note("opened", path)
+        if leased.grant:
+            _add_grant(leased, head, identity)
+        return leased
+
+    def _has_permit(self, tx: Any, identity: Identity, acls: bytes, now_s: float) -> bool:
+        user = users.holder_of(identity)
+        record = tx.get(key := permit_key(user, acls))
+        until_s = -math.inf if record is None else float(record)
+        if now_s >= until_s:
+            self._note_miss("questions", (user, acls))
+        elif now_s >= until_s - PERMIT_AHEAD_S and key not in self._used:
+            self._remember(key)
+            self._note("questions", (user, acls))
+        return now_s < until_s
+
+    # --- notes for the leader --------------------------------------------------------------------------------------
+
+    def _note_use(self, path: bytes, leased: Leased, now_s: float) -> None:
+        """Note a hit. Where statuses never expire, one now and then shows that their tree is in use."""
+        if leased.fresh_s != math.inf or not self._used:
+            self._note("used", path)
+        if not leased.age_s and now_s >= leased.fresh_s - GUEST_AHEAD_S:
+            self._note("expired", path)
+        self._remember(path)
+
+    def _remember(self, key: bytes) -> None:
+        if not self._used:
+            asyncio.get_running_loop().call_later(NOTE_HITS_S, self._end_period)
+        self._used.add(key)
+
+    def _end_period(self) -> None:
+        self._used.clear()
+        self._send_notes()
+
+    def _note_miss(self, kind: str, subject: Any) -> None:
+        if not self._is_sending_soon:
+            self._is_sending_soon = True
+            asyncio.get_running_loop().call_later(NOTE_MISSES_S, self._send_notes)
+        self._note(kind, subject)
+
+    def _note(self, kind: str, subject: Any) -> None:
+        self._notes.append((kind, subject))
+        if len(self._notes) >= NOTES_MAX:
+            self._send_notes()
+
+    def _send_notes(self) -> None:
+        notes, self._notes = self._notes, []
+        has_misses, self._is_sending_soon = self._is_sending_soon, False
+        if notes:
+            with suppress(OSError):
+                os.write(self._socket, msgpack.encode((has_misses, notes)))
+
+
+def _add_grant(leased: Leased, head: Head, identity: Identity) -> None:
+    """Sign a grant in the leader's name, with which the caller can read the blocks at any worker."""
+    grant = Grant.FromString(leased.grant)
+    grant.expiresMs = head.grant_expires_ms
+    signed = _grant_key(head.grant_key).signed(grant, users.holder_of(identity))
+    leased.status += FileInfo(grant=signed).SerializeToString()
+    leased.stamp ^= head.grant_expires_ms << 1

@@ -72,6 +72,7 @@ class ReportSettings(Struct, frozen=True):
     build_revision: str = __version__
     # Lets masters distinguish a restarted worker from one that only registers again.
     run: int = field(default_factory=lambda: secrets.randbits(62) + 1)
+    holds_leases: bool = False
 
 
 class MasterReporter:
@@ -238,6 +239,7 @@ class MasterReporter:
             reportSession=self._session,
             reportNumber=self._number,
             run=self._settings.run,
+            holdsLeases=self._settings.holds_leases or None,
         )
         yield first
         for batch in batches:

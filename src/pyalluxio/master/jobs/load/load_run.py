@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import Protocol
 
 from msgspec import Struct
@@ -81,6 +82,7 @@ class LoadParts(Struct, frozen=True):
     blocks: BlockMaster
     workers: Workers
     dispatcher: Dispatcher
+    leasing: Callable[[str], AbstractContextManager[object]] = nullcontext  # surrounds the load of a path
 
 
 class LoadKind:
@@ -213,6 +215,10 @@ class LoadRun:
 
     async def carry_out(self) -> None:
         """Find and load what is missing, pass after pass."""
+        with nullcontext() if self._request.metadata_only else self._parts.leasing(self._path):
+            await self._load()
+
+    async def _load(self) -> None:
         work, dispatcher = self.work, self._parts.dispatcher
         dispatcher.add(work, self._send, self._has_changes, self._choice.suits)
         counting = None

@@ -21,7 +21,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections import OrderedDict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from operator import attrgetter
 
 from msgspec import Struct
@@ -100,6 +100,9 @@ class SyncTimes:
         self._stamp_s = NEVER_S
         # Increases whenever evidence becomes invalid before its time, for callers that cache answers.
         self.version = 0
+        # For leases, which carry evidence to workers.
+        self.on_listed: Callable[[str, Span, bool], None] = lambda directory, span, recursive: None
+        self.on_invalid: Callable[[str], None] = lambda path: None
         self.clear()
 
     def clear(self) -> None:
@@ -129,6 +132,7 @@ class SyncTimes:
         """Record a part of a listing; where it overlaps with others, the younger one counts."""
         if span.upto <= span.after:
             return
+        self.on_listed(directory, span, recursive)
         spans = self._spans.pop((directory, recursive), [])
         self._span_count -= len(spans)
         _insert(spans, span)
@@ -153,6 +157,7 @@ class SyncTimes:
         """Invalidate the evidence about a path, everything below it, and the listings that contain it."""
         self.version += 1
         self._invalid.add(path, self.stamp(now_s))
+        self.on_invalid(path)
 
     def changed(self, path: str, top: str, asked_s: float) -> None:
         """Record that a request found a path changed, which proves older listings of it wrong.
@@ -166,6 +171,7 @@ class SyncTimes:
         """Like `forget`, but the path is compared again even where answers never expire."""
         self.version += 1
         self._stale.add(path, self.stamp(now_s))
+        self.on_invalid(path)
 
     # --- using it --------------------------------------------------------------------------------------------------
 

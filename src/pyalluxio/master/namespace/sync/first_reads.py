@@ -148,11 +148,13 @@ class FirstReads:
                 implied = found_status(ufs, folder, "")
                 if not load_metadata.will_be_readable(context, path, implied, options):
                     return None
-                file_id = self._master.journaled_file_id(context)
+                file_id = self._master.journaled_file_id(context, path)
             if any(self._master.published.at(component.path) for component in below):
                 return None
             if file_id is None:
-                file_id = await self._master.write(None, lambda context: context.ids.file(context.tx, context.emit))
+                file_id = await self._master.write(
+                    None, lambda context: context.ids.file(context.tx, context.emit, path)
+                )
             first_block = block_id(container_id(file_id), 0)
             if (fetcher := self._owner_of(first_block)) is None:
                 return None

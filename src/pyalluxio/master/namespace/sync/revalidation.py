@@ -202,6 +202,20 @@ class Revalidation:
         self._use(path, top, ages, now_s, confirmed_s)
         return True
 
+    def fresh_until(self, context: ReadContext, path: str) -> tuple[Ages, float | None]:
+        """Return the ages of a known path, and until when its status is young enough, which may be in the past.
+
+        None: no earlier evidence counts any more, or none ever does.
+        """
+        ages, top = self.ages_at(context, path, Wanted())
+        if ages is IMMUTABLE and not self._times.is_declared_stale(path, Descendants.NONE):
+            return ages, math.inf
+        confirmed_s = self._times.confirmed_s(path, top)
+        since_s = self._times.since_s(path, Descendants.NONE, NEVER_S)
+        if not ages.known_s or (since_s > self.now_s() - ages.known_s and confirmed_s <= since_s):
+            return ages, None
+        return ages, NEVER_S if confirmed_s == NEVER_S else confirmed_s + ages.known_s
+
     def is_due(self, context: ReadContext, path: str, wanted: Wanted, descendants: Descendants) -> bool:
         """Return whether the storage must be asked before a call about a path and its `descendants` in its mount."""
         ages, top = self.ages_at(context, path, wanted, descendants)

@@ -278,6 +278,7 @@ class TreeSync:
         def is_touched(path: str) -> bool:
             return touched.covers(path) or bool(published.at(path))
 
+        await self._master.pipeline.prepare(path_of(area, each.at) for each in differences if each.found is not None)
         self._applying_count += 1
         try:
             applied = await self._master.write_in_parts(

@@ -268,6 +268,7 @@ class ReadCalls:
             with self._master.view(call.user) as context, suppress(FileDoesNotExist):
                 checks.existing(context, path, bits=READ)
         self._metadata.declare_stale(path)
+        await self._master.recall(path)
         return messages.NeedsSyncResponse()
 
     # --- listings --------------------------------------------------------------------------------------------------

@@ -77,6 +77,17 @@ class GrantService:
 
     # --- for workers ------------------------------------------------------------------------------------------------
 
+    def for_holders(self) -> tuple[bytes, int]:
+        """Return the key with which holders of leases sign grants, and their end, which changes only now and then."""
+        now_ms = self._now_ms()
+        return self._key.secret, now_ms - now_ms % (VALID_MS // 3) + VALID_MS
+
+    def unsigned(self, context: ReadContext, inode: Inode, path: str) -> bytes:
+        """Return the Grant to read a file without its end, for the holder of a lease."""
+        grant = self._to_read(context, inode, path)
+        grant.ClearField("expiresMs")
+        return bytes(grant.SerializeToString())
+
     def authorize(self, request: Any, call: Call) -> Any:
         if len(request.questions) > QUESTIONS_MAX:
             raise InvalidArgument(f"Authorize has {len(request.questions)} questions; ask {QUESTIONS_MAX} at most.")

@@ -1,0 +1,14 @@
+"""The leader's side of leases; see docs/internals/leases.md.
+
+| module | contains |
+| --- | --- |
+| `ledger` | the rules: who holds what, and when a change may proceed. Pure |
+| `changes` | the paths whose answers a batch changes |
+| `recalls` | applies both to each batch of the commit pipeline |
+| `demand` | which trees are worth a lease. Pure |
+| `statuses` | what a worker gets for a path, and who may read it |
+| `supply` | finds the statuses that each worker should get |
+| `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
+
+Only the first three decide whether an answer can outlive a change.
+"""

@@ -1,0 +1,247 @@
+"""Which workers may answer for which trees, and when a change may proceed. Pure: times are passed in.
+
+The rules keep one invariant: as long as the journal names a holder, each status in its table is the committed one.
+
+Rule 1: a holder gets a status only below a tree that the journal records for it.
+Rule 2: a change is proposed only after each holder of its paths has acknowledged their recall, or has ended. Until its
+        commit, no holder gets a status of these paths.
+Rule 3: a holder that does not acknowledge a recall ends when its lease has run out. The next batch journals that, and
+        the worker begins again with an empty table.
+Rule 4: every renewal carries all unacknowledged recalls, and ends at most LEASE_S after the oldest of them. So a worker
+        whose replies get lost delays a change no longer than a dead one.
+Rule 5: a new leader assumes that each journaled holder has just renewed its lease, and has every status of its trees.
+
+Two shortcuts spare writers most recalls. A Bloom filter knows the paths that were never handed out, such as new files.
+And a recalled scope is *vacant* until a status in it is handed out again, which waits until changes have paused.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict, deque
+from collections.abc import Iterable, Mapping
+from zlib import crc32
+
+from msgspec import Struct, field
+
+from pyalluxio import path as paths
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, Renewal, scopes_of, upwards
+
+GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
+SILENT_S = 3 * IDLE_WAIT_S
+QUIET_S = 0.25
+# After so many recalls in one folder within BUSY_S, all its files are recalled at once.
+BUSY_COUNT = 8
+BUSY_S = 1.0
+SCOPES_MAX = 10_000
+FILTER_BITS = 1 << 25  # 4 MB; with 3 million leased files, one other path in twelve is recalled in vain
+
+
+class Recall(Struct, eq=False):
+    """A scope that holders must drop; an empty one only asks for a sign of life.
+
+    waiting  the holders that have neither acknowledged it nor ended
+    """
+
+    number: int
+    scope: str
+    began_s: float
+    changed_s: float
+    waiting: set[int]
+
+
+class Holder(Struct):
+    heard_s: float
+    expires_s: float
+    recalls: deque[Recall] = field(default_factory=deque)
+
+
+class PathFilter:
+    """A set of fixed size that may contain more than was added."""
+
+    def __init__(self, bit_count: int) -> None:
+        self._bit_count = bit_count
+        self._bits = bytearray()
+
+    def add(self, path: str) -> None:
+        self._bits = self._bits or bytearray(self._bit_count // 8)
+        bit = crc32(path.encode(errors="replace")) % self._bit_count
+        self._bits[bit >> 3] |= 1 << (bit & 7)
+
+    def __contains__(self, path: str) -> bool:
+        bit = crc32(path.encode(errors="replace")) % self._bit_count
+        return bool(self._bits and self._bits[bit >> 3] >> (bit & 7) & 1)
+
+    def clear(self) -> None:
+        self._bits = bytearray()
+
+
+class Ledger:
+    """The leases of one leadership.
+
+    journaled  (holder, tree) as the journal has them
+    """
+
+    def __init__(
+        self, leadership: int, journaled: Iterable[tuple[int, str]], now_s: float, filter_bits: int = FILTER_BITS
+    ) -> None:
+        self.leadership = leadership
+        self.trees: dict[int, set[str]] = {}  # by holder, as committed
+        self.holders_of: dict[str, set[int]] = {}  # the same by tree
+        for holder, tree in journaled:
+            self.trees.setdefault(holder, set()).add(tree)
+            self.holders_of.setdefault(tree, set()).add(holder)
+        self.holders = {holder: Holder(now_s, now_s + LEASE_S) for holder in self.trees}
+        self.ended: set[int] = set()  # holders that the journal still names
+        self.number = 0
+        self._inherited = set(self.holders_of)
+        self._handed_out = PathFilter(filter_bits)
+        for tree in self._inherited:
+            for above in upwards(tree):
+                self._handed_out.add(above)
+        self._changing: set[str] = set()
+        self._vacant: OrderedDict[str, Recall] = OrderedDict()
+        self._recall_counts: dict[str, int] = {}  # by folder
+        self._counted_since_s = now_s
+
+    # --- holders ---------------------------------------------------------------------------------------------------
+
+    def join(self, holder: int, now_s: float) -> None:
+        """Add a holder with a new number."""
+        self.holders[holder] = Holder(now_s, -math.inf)
+
+    def acknowledge(self, holder: int, leadership: int, number: int, now_s: float) -> None:
+        """Note a request of a holder that has applied the recalls of a leadership up to `number`."""
+        state = self.holders[holder]
+        state.heard_s = now_s
+        while leadership == self.leadership and state.recalls and state.recalls[0].number <= number:
+            state.recalls.popleft().waiting.discard(holder)
+
+    def renew(self, holder: int, arrived_s: float) -> Renewal:
+        """Return the reply to a request. Send it only after confirming that this master still leads."""
+        state = self.holders.get(holder)
+        if state is None:
+            return Renewal()
+        from_s = min(arrived_s, state.recalls[0].began_s) if state.recalls else arrived_s
+        state.expires_s = max(state.expires_s, from_s + LEASE_S)
+        recalled = [recall.scope for recall in state.recalls if recall.scope]
+        return Renewal(holder, self.leadership, self.number, recalled, from_s + LEASE_S - arrived_s)
+
+    def end(self, holder: int) -> None:
+        """End a holder that no longer answers readers."""
+        for recall in self.holders.pop(holder).recalls:
+            recall.waiting.discard(holder)
+        if holder in self.trees:
+            self.ended.add(holder)
+
+    def overdue(self, now_s: float) -> list[int]:
+        """Return the holders that are to be ended."""
+        return [
+            holder
+            for holder, state in self.holders.items()
+            if now_s >= state.expires_s
+            and now_s >= (state.recalls[0].began_s + GRACE_S if state.recalls else state.heard_s + SILENT_S)
+        ]
+
+    # --- statuses --------------------------------------------------------------------------------------------------
+
+    def covers(self, holder: int, path: str) -> bool:
+        """Return whether the journal has a tree of a holder at or above a path."""
+        return holder in self.trees and not self.trees[holder].isdisjoint(upwards(path))
+
+    def is_quiet(self, path: str, now_s: float) -> bool:
+        """Return whether a path neither is being changed, nor has just been."""
+        for scope in scopes_of(path):
+            recall = self._vacant.get(scope)
+            if scope in self._changing or (recall and (recall.waiting or now_s < recall.changed_s + QUIET_S)):
+                return False
+        return True
+
+    def hand_out(self, holder: int, path: str, now_s: float) -> bool:
+        """Return whether a holder may get the committed status of a path; if so, it counts as held from now on."""
+        if not (self.covers(holder, path) and self.is_quiet(path, now_s)):
+            return False
+        for scope in scopes_of(path):
+            self._vacant.pop(scope, None)
+            self._handed_out.add(scope)
+        return True
+
+    def may_be_held(self, path: str) -> bool:
+        """Return whether a status at or below a path may have been handed out."""
+        return path in self._handed_out or bool(self._inherited and not self._inherited.isdisjoint(upwards(path)))
+
+    def holders_at(self, path: str, *, is_folder: bool) -> set[int]:
+        """Return the holders of the trees at, above or below a path."""
+        below = [tree for tree in self.holders_of if paths.is_below(tree, path)] if is_folder else []
+        return {holder for tree in upwards(path) + below for holder in self.holders_of.get(tree, ())} - self.ended
+
+    # --- changes ---------------------------------------------------------------------------------------------------
+
+    def recall(self, path: str, now_s: float, *, is_folder: bool) -> Recall | None:
+        """Make the holders drop a path and everything below it; return what a change of it has to wait for."""
+        if not self.may_be_held(path):
+            return None
+        if (recall := self._vacancy(path, is_folder)) is not None:
+            recall.changed_s = now_s
+            return recall
+        folder = paths.parent(path)
+        if not is_folder and self._is_busy(folder, now_s):
+            recall = self._send(folder + "/", self.holders_at(folder, is_folder=True), now_s)
+        else:
+            recall = self._send(path, self.holders_at(path, is_folder=is_folder), now_s)
+        self._vacant[recall.scope] = recall
+        if len(self._vacant) > SCOPES_MAX:
+            self._vacant.popitem(last=False)
+        return recall
+
+    def probe(self, folder: str, now_s: float) -> Recall | None:
+        """Ask the holders of a folder for a sign of life, so that dead ones have ended before it may be changed."""
+        if not self.may_be_held(folder):
+            return None
+        return self._vacancy(folder, True) or self._send("", self.holders_at(folder, is_folder=True), now_s)
+
+    def begin_change(self, changed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
+        """Return what a batch has to wait for before it is proposed, with the ends of all `ended` holders.
+
+        changed  its paths, and whether each is a folder
+        """
+        self._changing = set(changed)
+        return [self.recall(path, now_s, is_folder=changed[path]) for path in sorted(changed)]
+
+    def committed(self, leases: Iterable[tuple[int, str, bool]]) -> None:
+        """Note the commit of a batch, with the fields of each `LeaseEntry` in it."""
+        self._changing = set()
+        for holder, path, is_held in leases:
+            trees = self.trees.setdefault(holder, set())
+            for tree in [tree for tree in trees if paths.has_prefix(tree, path)]:
+                trees.remove(tree)
+                self.holders_of[tree].remove(holder)
+                if not self.holders_of[tree]:
+                    del self.holders_of[tree]
+            if is_held:
+                trees.add(path)
+                self.holders_of.setdefault(path, set()).add(holder)
+            if not trees:
+                del self.trees[holder]
+                self.ended.discard(holder)
+            elif holder not in self.holders:
+                self.ended.add(holder)
+            if not self.trees:
+                self._inherited.clear()
+                self._handed_out.clear()
+
+    def _vacancy(self, path: str, is_folder: bool) -> Recall | None:
+        return next(filter(None, map(self._vacant.get, upwards(path) if is_folder else scopes_of(path))), None)
+
+    def _is_busy(self, folder: str, now_s: float) -> bool:
+        if now_s >= self._counted_since_s + BUSY_S:
+            self._recall_counts, self._counted_since_s = {}, now_s
+        count = self._recall_counts[folder] = self._recall_counts.get(folder, 0) + 1
+        return count >= BUSY_COUNT
+
+    def _send(self, scope: str, holders: set[int], now_s: float) -> Recall:
+        self.number += bool(holders)
+        recall = Recall(self.number, scope, now_s, now_s, holders)
+        for holder in holders:
+            self.holders[holder].recalls.append(recall)
+        return recall

@@ -1,0 +1,209 @@
+"""Makes each batch of the commit pipeline wait until workers have dropped the answers that it changes.
+
+`before_proposal` alone makes leases safe. While it waits, however, no other batch can begin. So an operation that names
+its paths first waits by itself in `before_operation`, and a dead worker delays nothing else.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+from collections.abc import Callable, Iterable
+
+from msgspec import Struct
+
+from pyalluxio import path as paths
+from pyalluxio.errors import NotLeader
+from pyalluxio.journal.entries import LeaseEntry
+from pyalluxio.master.commit.batch import Batch
+from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths
+from pyalluxio.master.leases.ledger import Ledger, Recall
+from pyalluxio.master.state.inode_tree import inode_at
+from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
+
+log = logging.getLogger(__name__)
+
+CHECK_INTERVAL_S = 0.02
+
+
+class LeaseCounts(Struct):
+    """Since the process started."""
+
+    statuses: int = 0
+    recalls: int = 0
+    expiries: int = 0
+
+
+class Recalls:
+    """The pipeline's `Gate`. `properties_changed` is called with the commit of properties of paths."""
+
+    def __init__(self, store: Store, monotonic_s: Callable[[], float], properties_changed: Callable[[], None]) -> None:
+        self._store = store
+        self._now_s = monotonic_s
+        self._properties_changed = properties_changed
+        self.ledger = Ledger(0, (), 0.0)
+        self.counts = LeaseCounts()
+        self.first_sequence = 0
+        self.is_stopping = False
+        self._waits: dict[asyncio.Future[None], list[Recall]] = {}
+        self._renewals: dict[int, asyncio.Future[None]] = {}  # that are held back, by holder
+        self._sent_number = 0
+        self._timer: asyncio.TimerHandle | None = None
+
+    def take_over(self) -> None:
+        """Begin a leadership with the journaled leases."""
+        with self._store.read() as tx:
+            self.ledger = Ledger(new_number(), (key for key, _ in tx.scan(LEASES)), self._now_s())
+            self.first_sequence = self.sequence()
+        self._sent_number = 0
+
+    def step_down(self, reason: Exception) -> None:
+        """End the leadership, and all waits with `reason`."""
+        self.ledger = Ledger(0, (), 0.0)
+        self._end_waits(reason)
+
+    def stop(self) -> None:
+        """Hold no call back any longer: the process ends."""
+        self.is_stopping = True
+        self._end_waits(NotLeader("This master is stopping; ask the next leader."))
+
+    def _end_waits(self, reason: Exception) -> None:
+        for holder in list(self._renewals):
+            self.wake(holder)
+        waits, self._waits = self._waits, {}
+        for wait in waits:
+            if not wait.done():
+                wait.set_exception(reason)
+
+    def sequence(self) -> int:
+        """Return how far the committed journal is."""
+        with self._store.read() as tx:
+            return tx.get(COUNTERS, NEXT_SEQUENCE) or 0
+
+    # --- changes ---------------------------------------------------------------------------------------------------
+
+    def before_operation(self, named: Iterable[str]) -> asyncio.Future[None] | None:
+        """Recall the files that an operation names. Folders stay leased, since most operations only add to them."""
+        ledger = self.ledger
+        if not ledger.trees or not (held := list(filter(ledger.may_be_held, named))):
+            return None
+        with self._store.read() as tx:
+            inodes = {path: inode_at(tx, path) for path in held}
+        now_s = self._now_s()
+        return self._wait_for(
+            ledger.probe(path, now_s) if inode.is_directory else ledger.recall(path, now_s, is_folder=False)
+            for path, inode in inodes.items()
+            if inode is not None and (inode.is_directory or inode.completed)
+        )
+
+    def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
+        if not self.ledger.trees:
+            return None
+        with self._store.read() as tx:
+            changed = changed_paths(tx, batch.tx, batch.entries, self.ledger.holders)
+        return self._wait_for(self.ledger.begin_change(changed, self._now_s()))
+
+    def complete(self, batch: Batch) -> None:
+        """Journal the ends of holders, so that no later leader trusts their tables."""
+        for holder in sorted(self.ledger.ended):
+            batch.emit(LeaseEntry(holder, paths.ROOT, is_held=False))
+
+    def committed(self, batch: Batch) -> None:
+        leases = []
+        for entry in batch.entries:
+            if type(entry) is LeaseEntry:
+                leases.append((entry.holder, entry.path, entry.is_held))
+            elif type(entry) in OF_PROPERTIES:
+                self._properties_changed()
+        self.ledger.committed(leases)
+
+    def send(self, path: str) -> None:
+        """Recall a tree for a reason that is not journaled, without waiting."""
+        self._wake_holders([self.ledger.recall(path, self._now_s(), is_folder=True)])
+
+    async def recall(self, path: str) -> None:
+        """Return when no worker answers for a tree, after LEASE_S at the latest. Raises NotLeader."""
+        if (wait := self._wait_for([self.ledger.recall(path, self._now_s(), is_folder=True)])) is not None:
+            await wait
+
+    def _wake_holders(self, recalls: Iterable[Recall | None]) -> list[Recall]:
+        """Send the new recalls, and return all that are not acknowledged."""
+        pending = list(dict.fromkeys(recall for recall in recalls if recall is not None and recall.waiting))
+        for recall in pending:
+            if recall.number > self._sent_number:
+                self.counts.recalls += bool(recall.scope)
+                for holder in recall.waiting:
+                    self.wake(holder)
+        self._sent_number = self.ledger.number
+        return pending
+
+    def _wait_for(self, recalls: Iterable[Recall | None]) -> asyncio.Future[None] | None:
+        if not (pending := self._wake_holders(recalls)):
+            return None
+        wait: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waits[wait] = pending
+        self._check_later()
+        return wait
+
+    def _check_later(self) -> None:
+        def check() -> None:
+            self._timer = None
+            self.end_overdue()
+            self._check_later()
+
+        if self._waits and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(CHECK_INTERVAL_S, check)
+
+    def _release_waits(self) -> None:
+        for wait, recalls in list(self._waits.items()):
+            while recalls and not recalls[-1].waiting:
+                recalls.pop()
+            if not recalls:
+                del self._waits[wait]
+                if not wait.done():
+                    wait.set_result(None)
+
+    # --- holders ---------------------------------------------------------------------------------------------------
+
+    def acknowledge(self, holder: int, leadership: int, number: int) -> None:
+        pending = list(self.ledger.holders[holder].recalls)
+        self.ledger.acknowledge(holder, leadership, number, self._now_s())
+        if any(not recall.waiting for recall in pending):
+            self._release_waits()
+
+    def end(self, holder: int) -> None:
+        self.ledger.end(holder)
+        self.wake(holder)
+        self._release_waits()
+
+    def end_overdue(self) -> None:
+        for holder in self.ledger.overdue(self._now_s()):
+            if self.ledger.holders[holder].recalls:
+                self.counts.expiries += 1
+                log.warning("A worker has not answered a recall, so changes have waited for the end of its lease.")
+            self.end(holder)
+
+    def wake(self, holder: int) -> None:
+        """Let the renewal of a holder be answered now."""
+        renewal = self._renewals.pop(holder, None)
+        if renewal is not None and not renewal.done():
+            renewal.set_result(None)
+
+    async def hold_back(self, holder: int, wait_s: float) -> None:
+        """Wait for `wake`, or at most `wait_s`."""
+        self.wake(holder)  # a call that the worker has given up
+        loop = asyncio.get_running_loop()
+        renewal = self._renewals[holder] = loop.create_future()
+        timer = loop.call_later(wait_s, self.wake, holder)
+        try:
+            await renewal
+        finally:
+            timer.cancel()
+            if self._renewals.get(holder) is renewal:
+                del self._renewals[holder]
+
+
+def new_number() -> int:
+    """Return a number for a holder or a leadership that no master has used."""
+    return random.SystemRandom().getrandbits(62) + 1

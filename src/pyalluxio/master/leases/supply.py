@@ -1,0 +1,349 @@
+"""Finds the statuses that each worker should get, and journals the leases for them.
+
+A path is queued for a worker when that has missed it, and for the path's own worker when a walk of a wanted tree passes
+it, or its blocks or times have changed. One walk serves all workers. Everything here may be lost or late, which only
+sends readers to the leader: `Ledger.hand_out` decides when the reply is made.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import sys
+from collections import OrderedDict, deque
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+
+from msgspec import Struct, field
+
+from pyalluxio import path as paths
+from pyalluxio.errors import AlluxioError
+from pyalluxio.ids import file_id_of_block
+from pyalluxio.journal.entries import PERSISTED, LeaseEntry
+from pyalluxio.master.blocks.worker_facts import WorkerState
+from pyalluxio.master.blocks.workers import WorkerRegistry
+from pyalluxio.master.leases.demand import MISSES_MIN, Demand
+from pyalluxio.master.leases.ledger import PathFilter
+from pyalluxio.master.leases.path_owners import Member, PathOwners
+from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.leases.statuses import is_leasable
+from pyalluxio.master.loop_budget import LoopBudget
+from pyalluxio.master.namespace.freshness.sync_times import Span
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.step_budget import StepBudget
+from pyalluxio.master.state import features, inode_tree
+from pyalluxio.master.state.features import Feature
+from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX, upwards
+
+log = logging.getLogger(__name__)
+
+STEP_PATHS = 128  # between two turns of the event loop
+QUEUED_MAX = 4096  # for one worker; walks wait at half of it
+CHANGED_MAX = 100_000
+RECENT_MAX = 20_000
+RECENT_S = 0.5
+COLLECT_S = 0.5  # changes wait for others, unless a reader misses a path or a load ends
+UPKEEP_S = 1.0
+# A tree may be far larger than what is read of it, so misses pay for its walk.
+PATHS_PER_MISS = 1000
+WALKS_MAX = 256
+PAUSE_PER_PATH_S = 0.002  # before the same tree is walked again
+LEASES_PER_COMMIT = 256
+
+
+class Outbox(Struct):
+    """What waits for a worker's next renewal.
+
+    trees  those that have to be journaled before it gets the `paths`
+    """
+
+    holder: int
+    paths: dict[str, None] = field(default_factory=dict)
+    trees: set[str] = field(default_factory=set)
+    listings: deque[tuple[str, Span, bool]] = field(default_factory=lambda: deque(maxlen=QUEUED_MAX))
+    questions: deque[tuple[str, bytes]] = field(default_factory=lambda: deque(maxlen=REPORTED_MAX["questions"]))
+
+    @property
+    def has_news(self) -> bool:
+        return bool((self.paths and not self.trees) or self.listings or self.questions)
+
+
+class _Walk(Struct):
+    """stack  the folders that are being walked, each with the name at which it continues"""
+
+    stack: list[tuple[str, str]]
+    credit: int
+    offered_count: int = 0
+    repeat_s: float = 0.0
+
+
+class Supply:
+    """`reset` it at each change of leadership, and `run` it while this master serves."""
+
+    def __init__(self, master: FileSystemMaster, registry: WorkerRegistry, recalls: Recalls, is_enabled: bool) -> None:
+        self.is_enabled = is_enabled
+        self._master = master
+        self._registry = registry
+        self._recalls = recalls
+        self._now_s = master.clock.monotonic_s
+        self._loading: list[str] = []
+        self.reset()
+
+    def reset(self) -> None:
+        self.outboxes: dict[int, Outbox] = {}  # by the id of the worker
+        self.owners = PathOwners()
+        self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
+        self._read_folders = PathFilter(1 << 23)
+        self._walks: OrderedDict[str, _Walk] = OrderedDict()
+        self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
+        self._missed: deque[tuple[int, str]] = deque(maxlen=RECENT_MAX)
+        self._offered_s: OrderedDict[str, float] = OrderedDict()
+        self._loaded: list[str] = []
+        self._has_work = asyncio.Event()
+        self._are_owners_old = True
+
+    def outbox(self, worker_id: int, holder: int) -> Outbox:
+        """Return the outbox of a worker that has called as this holder."""
+        outbox = self.outboxes.get(worker_id)
+        if outbox is None or outbox.holder != holder:
+            outbox = self.outboxes[worker_id] = Outbox(holder)
+            self._walks.clear()
+            self._are_owners_old = True
+            self.resume()
+        return outbox
+
+    def container_for(self, path: str, draw: Callable[[], int | None]) -> int | None:
+        return self.owners.container_for(path, draw)
+
+    def resume(self) -> None:
+        """Look for work now."""
+        self._has_work.set()
+
+    def taken(self) -> None:
+        """Note that an outbox has room again."""
+        if any(walk.stack and walk.credit > 0 for walk in self._walks.values()):
+            self.resume()
+
+    # --- what others report ----------------------------------------------------------------------------------------
+
+    def missed(self, worker_id: int, path: str) -> None:
+        self._missed.append((worker_id, path))
+        self.resume()
+
+    def inodes_changed(self, inode_ids: Collection[int]) -> None:
+        if inode_ids and self.demand.trees and self._has_room():
+            for inode_id in inode_ids:
+                self._changed.setdefault(inode_id, False)
+
+    def blocks_moved(self, block_ids: Collection[int]) -> None:
+        if block_ids and self.demand.trees and self._has_room():
+            self._changed.update(dict.fromkeys(map(file_id_of_block, block_ids), True))
+
+    def _has_room(self) -> bool:
+        if not self._changed:
+            asyncio.get_running_loop().call_later(COLLECT_S, self.resume)
+        return len(self._changed) < CHANGED_MAX
+
+    def listed(self, folder: str, span: Span, recursive: bool) -> None:
+        """Pass a listing on. Its differences were recalled, so it confirms whatever the holders have in its span."""
+        ledger = self._recalls.ledger
+        if ledger.trees and ledger.may_be_held(folder):
+            holders = ledger.holders_at(folder, is_folder=True)
+            for outbox in self.outboxes.values():
+                if outbox.holder in holders:
+                    outbox.listings.append((folder, span, recursive))
+            self.resume()
+
+    @contextmanager
+    def loading(self, top: str) -> Iterator[None]:
+        """Surround a load: its files are handed out as they are cached, so that their first readers find them."""
+        if self.is_enabled and self.outboxes and len(top.encode(errors="replace")) <= PATH_BYTES_MAX:
+            if self.demand.tree_of(top) is None:  # for the files that are cached already
+                self._begin_walk(top, self._now_s(), sys.maxsize)
+            self.demand.want(top, self._now_s())
+            self.resume()
+        self._loading.append(top)
+        try:
+            yield
+        finally:
+            self._loading.remove(top)
+            self._loaded.append(top)
+            self.resume()
+
+    def offer(self, worker_id: int, path: str) -> None:
+        """Queue a path for a worker, if it is in a wanted tree."""
+        outbox, tree = self.outboxes.get(worker_id), self.demand.tree_of(path)
+        if outbox is None or tree is None or len(outbox.paths) >= QUEUED_MAX:
+            return
+        outbox.paths[path] = None
+        if tree not in self._recalls.ledger.trees.get(outbox.holder, ()):
+            outbox.trees.add(tree)
+            self.resume()
+
+    # --- the work --------------------------------------------------------------------------------------------------
+
+    async def run(self) -> None:
+        """Fill the outboxes until cancelled."""
+        upkeep_s = -math.inf
+        while True:
+            self._has_work.clear()
+            try:
+                if self._are_owners_old or self._now_s() >= upkeep_s:
+                    upkeep_s = self._now_s() + UPKEEP_S
+                    await self._upkeep()
+                await self._follow_changes()
+                await self._count_misses()
+                await self._walk()
+                await self._journal_leases()
+            except AlluxioError as error:
+                log.debug("No leases are granted now: %s", error)
+                await asyncio.sleep(UPKEEP_S)
+            for outbox in self.outboxes.values():
+                if outbox.has_news:
+                    self._recalls.wake(outbox.holder)
+            await asyncio.sleep(0)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(UPKEEP_S):
+                    await self._has_work.wait()
+
+    async def _upkeep(self) -> None:
+        """Follow the list of workers, and end the leases of silent holders and of unused trees."""
+        ledger, self._are_owners_old = self._recalls.ledger, False
+        live = self._registry.in_state(WorkerState.LIVE) if self.is_enabled else []
+        self.owners.update(
+            [
+                Member(one.id, one.address.host, one.address.rpc_port, one.capacity_bytes, one.holds_leases)
+                for one in live
+            ]
+        )
+        self._recalls.end_overdue()
+        self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in ledger.holders}
+        for top in self._loading:
+            self.demand.used(top, self._now_s())
+        self.demand.drop_unused(self._now_s())
+        for tree in [tree for tree in ledger.holders_of if self.demand.tree_of(tree) is None]:
+            await self._recalls.recall(tree)
+            await self._journal([LeaseEntry(holder, tree, False) for holder in ledger.holders_of.get(tree, ())])
+
+    async def _follow_changes(self) -> None:
+        changed, self._changed = self._changed, {}
+        loads, self._loaded = {*self._loading, *self._loaded}, []
+        ledger = self._recalls.ledger
+        while changed:
+            budget = StepBudget(2 * STEP_PATHS)
+            with self._master.view() as context:
+                while changed and budget.left > 0:
+                    inode_id, have_blocks_moved = changed.popitem()
+                    budget.left -= 1
+                    inode = context.tx.get(INODES, inode_id)
+                    if inode is None or not (inode.completed or inode.is_directory):
+                        continue
+                    path = inode_tree.path_of(context.tx, inode)
+                    budget.charge(path)
+                    # The blocks of a first read may be reported before its file is committed.
+                    is_fetched = inode.persistence_state == PERSISTED and not inode.is_directory
+                    if ledger.may_be_held(path) or (
+                        is_fetched
+                        and (paths.parent(path) in self._read_folders or not loads.isdisjoint(upwards(path)))
+                        and (have_blocks_moved or is_leasable(context, path, inode))
+                    ):
+                        self._offer_to_owner(path)
+            await asyncio.sleep(0)
+
+    def _offer_to_owner(self, path: str) -> None:
+        if self.demand.tree_of(path) is None or not self._recalls.ledger.is_quiet(path, self._now_s()):
+            return
+        self.offer(self.owners.of(path), path)
+        self._offered_s.pop(path, None)
+        self._offered_s[path] = self._now_s()
+        if len(self._offered_s) > RECENT_MAX:
+            self._offered_s.popitem(last=False)
+
+    async def _count_misses(self) -> None:
+        missed, budget = list(self._missed), LoopBudget(STEP_PATHS)
+        self._missed.clear()
+        for worker_id, path in missed:
+            await budget.spend(path)
+            with self._master.view() as context:
+                self._count_miss(context, worker_id, path)
+
+    def _count_miss(self, context: ReadContext, worker_id: int, path: str) -> None:
+        now_s, inode = self._now_s(), inode_tree.inode_at(context.tx, path)
+        self._read_folders.add(paths.parent(path))
+        self.demand.used(path, now_s)
+        if inode is None or not is_leasable(context, path, inode) or not self._recalls.ledger.is_quiet(path, now_s):
+            return
+        if self.demand.tree_of(path) is None:
+            is_demand = not inode.is_directory
+        else:  # a walk helps neither another worker than the path's, nor a reader that has only just cached the file
+            is_demand = self.owners.of(path) == worker_id and now_s > self._offered_s.get(path, -math.inf) + RECENT_S
+        if is_demand:
+            under_way = [walk for top in upwards(path) if (walk := self._walks.get(top)) and walk.stack]
+            for walk in under_way:
+                walk.credit += PATHS_PER_MISS
+            if (top := self.demand.missed(path, now_s)) is not None:
+                self._begin_walk(top, now_s, MISSES_MIN * PATHS_PER_MISS)
+        self.offer(worker_id, path)
+
+    def _begin_walk(self, top: str, now_s: float, credit: int) -> None:
+        last = self._walks.get(top)
+        if last is None or (not last.stack and now_s >= last.repeat_s):
+            self._walks[top] = _Walk([(top, "")], credit)
+            self._walks.move_to_end(top)
+            self._offer_to_owner(top)
+            if len(self._walks) > WALKS_MAX:
+                self._walks.popitem(last=False)
+
+    async def _walk(self) -> None:
+        """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
+        holders, heard_s = self._recalls.ledger.holders, self._now_s() - UPKEEP_S
+        for walk in [walk for walk in self._walks.values() if walk.stack and walk.credit > 0]:
+            full = (box.holder for box in self.outboxes.values() if len(box.paths) >= QUEUED_MAX // 2)
+            if any(holder in holders and holders[holder].heard_s > heard_s for holder in full):
+                return
+            for _ in range(min(4 * len(self.outboxes), QUEUED_MAX // 2 // STEP_PATHS)):
+                with self._master.view() as context:
+                    end = max(0, walk.credit - STEP_PATHS)
+                    while walk.stack and walk.credit > end:
+                        self._step(context, walk, walk.credit - end)
+                self.resume()
+                await asyncio.sleep(0)
+            walk.repeat_s = self._now_s() + walk.offered_count * PAUSE_PER_PATH_S
+
+    def _step(self, context: ReadContext, walk: _Walk, count: int) -> None:
+        """Visit up to `count` paths of the walk's deepest folder, and stop at a subfolder."""
+        folder, first = walk.stack.pop()
+        walk.credit -= 1
+        parent = inode_tree.inode_at(context.tx, folder)
+        if parent is None or len(folder) > PATH_BYTES_MAX:
+            return
+        for number, (name, child_id) in enumerate(inode_tree.children(context.tx, parent.id, first), 1):
+            path, inode = paths.join(folder, name), inode_tree.inode(context.tx, child_id)
+            walk.credit -= 1
+            if not inode.is_directory and is_leasable(context, path, inode):
+                walk.offered_count += 1
+                self._offer_to_owner(path)
+            if inode.is_directory or number == count:
+                walk.stack.append((folder, name + "\0"))
+                if inode.is_directory:
+                    walk.stack.append((path, ""))
+                return
+
+    async def _journal_leases(self) -> None:
+        wanted = [(outbox, tree) for outbox in self.outboxes.values() for tree in sorted(outbox.trees)]
+        await self._journal([LeaseEntry(box.holder, tree, True) for box, tree in wanted if tree in self.demand.trees])
+        for outbox, tree in wanted:
+            outbox.trees.discard(tree)
+
+    async def _journal(self, entries: list[LeaseEntry]) -> None:
+        def emit(context: OpContext) -> None:
+            if features.is_on(context.tx, Feature.LEASES):
+                for entry in entries[:LEASES_PER_COMMIT]:
+                    context.emit(entry)
+
+        while entries:
+            await self._master.write(None, emit)
+            del entries[:LEASES_PER_COMMIT]

@@ -1,0 +1,209 @@
+"""`LeaseService`: workers renew their leases, report their reads, and get statuses and recalls."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import math
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import Any
+
+from pyalluxio import __version__
+from pyalluxio import path as paths
+from pyalluxio.conf import Configuration
+from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted
+from pyalluxio.master.leases import statuses
+from pyalluxio.master.leases.recalls import Recalls, new_number
+from pyalluxio.master.leases.supply import Outbox, Supply
+from pyalluxio.master.loop_budget import LoopBudget
+from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
+from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
+from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.file_info import file_info
+from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.rpc.security.grant_service import GrantService
+from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.wire.auth import users
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX
+from pyalluxio.wire.server.handlers import Call
+
+HOLDERS_MAX = 20_000
+STATUSES_MAX = 512  # in one reply
+LISTINGS_MAX = 256
+REPLY_BYTES = 1 << 20
+STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
+# Only a path's own worker learns where its blocks move. Any other one has to ask again after this time.
+GUEST_S = 3.0
+
+
+class LeaseService:
+    """grants  in secure mode"""
+
+    def __init__(
+        self,
+        conf: Configuration,
+        master: FileSystemMaster,
+        metadata: Metadata,
+        recalls: Recalls,
+        supply: Supply,
+        grants: GrantService | None,
+    ) -> None:
+        self._master = master
+        self._metadata = metadata
+        self._recalls = recalls
+        self._supply = supply
+        self._objects = ObjectAttributes(master)
+        self._grants = grants
+        self._now_s = master.clock.monotonic_s
+        own = master.settings
+        ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
+        root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
+        access = own.permission_enabled, own.is_secure, own.supergroup, master.access_times.due_ms(0)
+        text = repr((__version__, supply.is_enabled, own.root_mount.ufs_uri, root, ages, access))
+        self._settings = int.from_bytes(hashlib.blake2b(text.encode(), digest_size=7).digest())
+
+    async def renew_lease(self, request: Any, call: Call) -> Any:
+        """Not one of the `LeaderCalls`, which would report it as slow: it confirms the leadership by itself."""
+        self._check_serving()
+        recalls, fence = self._recalls, self._master.pipeline.fence()
+        ledger, holder, arrived_s = recalls.ledger, request.holder, self._now_s()
+        reply = pb.RenewResponse()
+        if request.isLeaving:
+            if holder in ledger.holders:
+                recalls.end(holder)
+            await self._take(request.reads)
+            await self._master.pipeline.submit(recalls.complete)  # or the next leader would wait for it
+            return reply
+        if holder in ledger.holders:
+            recalls.acknowledge(holder, request.leadership, request.number)
+            state, outbox = ledger.holders[holder], self._supply.outbox(request.reads.workerId, holder)
+            await self._take(request.reads)
+            if request.leadership == ledger.leadership and request.waitS > 0 and not (state.recalls or outbox.has_news):
+                await recalls.hold_back(holder, min(request.waitS, IDLE_WAIT_S))
+            fence.check()
+            self._add_permits(reply, outbox, arrived_s)
+            self._add_listings(reply, outbox, arrived_s)
+            await self._add_statuses(reply, request.reads.workerId, outbox, arrived_s)
+        elif len(ledger.holders) < HOLDERS_MAX:
+            ledger.join(holder := new_number(), arrived_s)
+        else:
+            raise ResourceExhausted(f"{HOLDERS_MAX} workers hold leases, which is the limit. Try again in a minute.")
+        await fence.confirm()
+        renewal = ledger.renew(holder, arrived_s)._replace(
+            settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
+        )
+        reply.renewal.CopyFrom(pb.Renewal(**renewal._asdict()))
+        if self._grants is not None:
+            reply.grantKey, reply.grantExpiresMs = self._grants.for_holders()
+        return reply
+
+    def _check_serving(self) -> None:
+        self._master.check_serving()
+        if self._recalls.is_stopping:
+            raise NotLeader("This master is stopping; ask the next leader.")
+
+    async def report_reads(self, request: Any, call: Call) -> Any:
+        self._check_serving()
+        await self._take(request)
+        outbox = self._supply.outboxes.get(request.workerId)
+        if outbox is not None and (outbox.has_news or request.isLeaseOver):
+            self._recalls.wake(outbox.holder)
+        return pb.ReportResponse()
+
+    async def _take(self, reads: Any) -> None:
+        """Do for the reads at a worker what GetStatus does for those at the leader."""
+        supply, worker_id, budget = self._supply, reads.workerId, LoopBudget()
+        if not supply.is_enabled:
+            return
+        if worker_id in supply.outboxes:
+            supply.outboxes[worker_id].questions.extend((each.user, each.acls) for each in reads.questions)
+        for path in _paths(reads, "missed"):
+            supply.missed(worker_id, path)
+        for path in _paths(reads, "expired"):
+            supply.demand.used(path, self._now_s())
+            supply.offer(worker_id, path)
+        if reads.used:
+            with self._master.view() as context:
+                for path in _paths(reads, "used"):
+                    supply.demand.used(path, self._now_s())
+                    self._metadata.use_status(context, path, Wanted())
+        for path in _paths(reads, "opened"):
+            await budget.spend(path)
+            with self._master.view() as context:
+                if (inode := inode_at(context.tx, path)) is not None:
+                    self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
+
+    def _add_permits(self, reply: Any, outbox: Outbox, arrived_s: float) -> None:
+        while outbox.questions:
+            text, acls = outbox.questions.popleft()
+            with suppress(InvalidArgument):
+                user = users.from_text(text)
+                until_s = self._now_s() + self._master.groups.refresh(str(user)) - arrived_s
+                with self._master.view(user) as context:
+                    may_read = statuses.may_read(context, acls)
+                reply.permits.add(user=text, acls=acls, untilS=until_s if may_read else -math.inf)
+
+    def _add_listings(self, reply: Any, outbox: Outbox, arrived_s: float) -> None:
+        while outbox.listings and len(reply.listings) < LISTINGS_MAX:
+            folder, span, recursive = outbox.listings.popleft()
+            with self._master.view() as context, suppress(ValueError):  # a name in a storage may not be UTF-8
+                listing = pb.Listing(folder=folder, after=span.after, upto=span.upto, isRecursive=recursive)
+                listing.mountId, listing.askedS = context.mounts.mount_of(folder).mount_id, span.asked_s - arrived_s
+                reply.listings.append(listing)
+
+    async def _add_statuses(self, reply: Any, worker_id: int, outbox: Outbox, arrived_s: float) -> None:
+        state = self._recalls.ledger.holders.get(outbox.holder)
+        if state is None or outbox.trees or not outbox.paths:
+            return
+        queued, size_bytes = list(islice(outbox.paths, STATUSES_MAX))[::-1], 0
+        while queued and size_bytes < REPLY_BYTES and not state.recalls:  # a writer waits for those
+            end_bytes = size_bytes + STEP_BYTES
+            with self._master.view() as context:
+                while queued and size_bytes < end_bytes:
+                    outbox.paths.pop(path := queued.pop(), None)
+                    status = pb.Status(path=path)
+                    with suppress(AlluxioError):
+                        self._fill(status, context, worker_id, outbox.holder, arrived_s)
+                    reply.statuses.append(status)
+                    size_bytes += max(256, status.ByteSize())
+            await asyncio.sleep(0)
+        self._supply.taken()
+
+    def _fill(self, status: Any, context: ReadContext, worker_id: int, holder: int, arrived_s: float) -> None:
+        """Complete the message of a path, if the holder may answer for it."""
+        path, now_s = status.path, self._now_s()
+        found = lookup(context.tx, path)
+        inode = found.inode
+        if inode is None or not statuses.is_leasable(context, path, inode):
+            return
+        ages, fresh_s = self._metadata.revalidation.fresh_until(context, path)
+        if fresh_s is None or not self._recalls.ledger.hand_out(holder, path, now_s):
+            return
+        if self._supply.owners.of(path) == worker_id:
+            status.freshS, status.ageS = fresh_s - arrived_s, ages.known_s
+        else:
+            status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
+        due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
+        status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
+        status.acls = statuses.acls_of(context, found.inodes)
+        status.lacksAttributes = self._objects.are_due(context, path, again=False)
+        if self._grants is not None and inode.block_ids:
+            status.grant = self._grants.unsigned(context, inode, path)
+        info = file_info_message(file_info(context, inode, path))
+        if not ages.may_reuse:
+            info.isVolatile = True
+        status.info = info.SerializeToString(deterministic=True)
+        self._recalls.counts.statuses += 1
+
+
+def _paths(reads: Any, kind: str) -> Iterator[str]:
+    """Yield the canonical paths in a list of a report. They come from clients, and may be anything."""
+    for text in getattr(reads, kind)[: REPORTED_MAX[kind]]:
+        with suppress(InvalidPath):
+            if isinstance(text, str) and len(text) <= PATH_BYTES_MAX and paths.parse(text) == text:
+                yield text

@@ -1,0 +1,59 @@
+"""What the leader and a worker agree on about leases; see docs/internals/leases.md. Pure.
+
+A *scope* is what a recall names: a path with everything below it, or, with a slash appended, only the paths directly
+in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+SERVICE: Final = "pyalluxio.lease.LeaseService"
+LEASE_S: Final = 2.9
+IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renewal back
+PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths
+# Of each kind in one report. A few uses are enough to keep a tree busy (`busy_trees.py`).
+REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64}
+
+
+class Renewal(NamedTuple):
+    """The part of the leader's reply on which safety depends.
+
+    holder          names the worker's table; another number than before means that the table is void
+    leadership      a random number of this leader, for as long as it leads without a break
+    number          of the latest recall; the worker's next request acknowledges it
+    recalled        the scopes of all recalls that the worker has not acknowledged
+    settings        a hash of the leader's properties on which answers depend
+    first_sequence  how far the journal was when this leadership began
+    sequence        how far it is now
+    """
+
+    holder: int = 0
+    leadership: int = 0
+    number: int = 0
+    recalled: Sequence[str] = ()
+    lease_s: float = 0.0
+    settings: int = 0
+    first_sequence: int = 0
+    sequence: int = 0
+
+
+def folder_of(scope: str) -> str | None:
+    """Return the folder of a scope that has only its direct content; None for that of a whole tree."""
+    return scope[:-1] if len(scope) > 1 and scope[-1] == "/" else None
+
+
+def upwards(path: str) -> list[str]:
+    """Return a path and the folders above it, the root last."""
+    chain = [path]
+    while len(path) > 1:
+        path = path[: path.rfind("/")] or "/"
+        chain.append(path)
+    return chain
+
+
+def scopes_of(path: str) -> list[str]:
+    """Return the scopes that contain a path."""
+    chain = upwards(path)
+    return [*chain, chain[1] + "/"] if len(chain) > 1 else chain

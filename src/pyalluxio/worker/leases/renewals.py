@@ -1,0 +1,207 @@
+"""A worker's calls to the leader about its lease: one renewal is always under way, and carries recalls and statuses.
+
+A worker without readers lets its lease run out, and calls only every IDLE_WAIT_S. It keeps its table and still answers
+recalls at once, so the next reader costs one renewal and no refill.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import os
+import socket
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack, suppress
+from typing import Any
+
+import lmdb
+from msgspec import msgpack
+
+from pyalluxio.errors import AlluxioError, Status
+from pyalluxio.system_calls import memfd_create
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
+from pyalluxio.wire.methods import Method, method
+from pyalluxio.worker.leases.table import LeaseTable, Shared, boot_time_s, open_environment
+from pyalluxio.worker.leases.table_writer import TableWriter
+from pyalluxio.worker.leases.tenure import Tenure
+
+log = logging.getLogger(__name__)
+
+IDLE_AFTER_S = 60.0
+REPLY_TIMEOUT_S = 2.0
+REPORT_S = 0.5
+LEAVE_TIMEOUT_S = 1.0
+RETRY_SOON_S, RETRY_S = 0.05, 0.5
+UNSUPPORTED_RETRY_S = 5.0
+# So many misses are reported without waiting for the next renewal. The number doubles as long as they go on, since a
+# cold epoch has nothing but misses.
+MISSES_MIN, MISSES_MAX = 4, 128
+SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
+_DATAGRAM_BYTES_MAX = 256 << 10
+
+
+class Renewals:
+    """Call `open`, `run` and `close`.
+
+    call  makes one attempt to call the leader, with a timeout
+    """
+
+    def __init__(self, table: LeaseTable, call: Callable[[Method, Any, float], Awaitable[Any]]) -> None:
+        self.shared: Shared | None = None
+        self._table = table
+        self._call = call
+        self._tenure = Tenure()
+        self._files = ExitStack()
+        self._worker_id: Callable[[], int] = int
+        self._reads = pb.Reads()
+        self._miss_count = 0
+        self._misses_due = MISSES_MIN
+        self._read_s = self._missed_s = self._reported_s = -math.inf
+        self._is_idle = False  # the renewal under way will come too late to continue the lease
+        self._is_report_due = asyncio.Event()
+        self._is_step_due = asyncio.Event()
+
+    def open(self, size_bytes: int) -> None:
+        """Create the shared table. If that fails or its size is 0, this worker holds no leases."""
+        if size_bytes <= 0:
+            return
+        try:
+            self._notes, sending = socket.socketpair(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+            self._files.enter_context(self._notes)
+            self._files.enter_context(sending)
+            self._files.callback(os.close, data := memfd_create("leases"))
+            self._files.callback(os.close, lock := memfd_create("lease-readers"))
+            shared = Shared(data, lock, sending.fileno())
+            environment = self._files.enter_context(open_environment(shared, size_bytes + SPARE_BYTES))
+            self._writer = TableWriter(environment, size_bytes)
+        except (OSError, lmdb.Error) as error:
+            log.warning(
+                "This worker holds no leases, so its readers ask the leader. Check TMPDIR and ulimit: %s", error
+            )
+            return
+        self.shared = shared
+        self._table.attach(shared, environment)
+
+    async def run(self, worker_id: Callable[[], int]) -> None:
+        """Hold leases until cancelled."""
+        self._worker_id = worker_id
+        if self.shared is None:
+            await asyncio.Event().wait()
+        loop = asyncio.get_running_loop()
+        loop.add_reader(self._notes.fileno(), self._take_notes)
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for part in (self._renew, self._report, self._sweep):
+                    tasks.create_task(part(), name="leases")
+        finally:
+            loop.remove_reader(self._notes.fileno())
+
+    async def close(self) -> None:
+        """Stop answering, and return the lease, so that no change waits for its end."""
+        self._table.detach()
+        with self._files, suppress(AlluxioError, TimeoutError, lmdb.Error):
+            if holder := self._tenure.last.holder:
+                self._tenure = Tenure()
+                self._writer.clear()
+                self._take_notes()
+                request = pb.RenewRequest(holder=holder, isLeaving=True, reads=self._take_reads())
+                async with asyncio.timeout(LEAVE_TIMEOUT_S):
+                    await self._call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
+
+    # --- the lease -------------------------------------------------------------------------------------------------
+
+    async def _renew(self) -> None:
+        failed_s = math.inf
+        while True:
+            try:
+                await self._renew_once()
+                failed_s = math.inf
+            except AlluxioError as error:
+                log.debug("The lease was not renewed: %s", error)
+                failed_s = min(failed_s, boot_time_s())
+                if error.status is Status.UNIMPLEMENTED:  # an official or older leader
+                    await asyncio.sleep(UNSUPPORTED_RETRY_S)
+                else:
+                    await asyncio.sleep(RETRY_SOON_S if boot_time_s() < failed_s + LEASE_S else RETRY_S)
+            except lmdb.Error as error:
+                self._give_up_table(error)
+                await asyncio.sleep(UNSUPPORTED_RETRY_S)
+
+    async def _renew_once(self) -> None:
+        last, asked_s = self._tenure.last, boot_time_s()
+        self._is_idle = asked_s > self._read_s + IDLE_AFTER_S
+        wait_s = IDLE_WAIT_S if self._is_idle else self._tenure.wait_s(asked_s)
+        # Not with every renewal: a miss makes the leader reply, and the next renewal would have another miss.
+        is_due = self._is_idle or asked_s >= self._reported_s + REPORT_S
+        reads = self._take_reads() if is_due else pb.Reads(workerId=self._worker_id())
+        request = pb.RenewRequest(
+            holder=last.holder, leadership=last.leadership, number=last.number, waitS=wait_s, reads=reads
+        )
+        reply = await self._call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
+        if self._tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
+            self._writer.clear()
+        self._writer.apply(reply, asked_s, self._tenure.until_s)
+        if reply.statuses:
+            self._read_s = boot_time_s()  # readers follow a load
+        if self._writer.has_work:
+            self._is_step_due.set()
+
+    async def _sweep(self) -> None:
+        while await self._is_step_due.wait():
+            try:
+                while self._writer.has_work and self._tenure.last.holder:
+                    self._writer.step()
+                    await asyncio.sleep(0)
+            except lmdb.Error as error:
+                self._give_up_table(error)
+            self._is_step_due.clear()
+
+    def _give_up_table(self, error: Exception) -> None:
+        """Acknowledge nothing more until the table is emptied; the leader waits for the end of the lease."""
+        log.warning("The table of leases cannot be written, so readers ask the leader: %s", error)
+        self._tenure = Tenure()
+
+    # --- reports ---------------------------------------------------------------------------------------------------
+
+    def _take_notes(self) -> None:
+        try:
+            has_misses, notes = msgpack.decode(self._notes.recv(_DATAGRAM_BYTES_MAX))
+        except BlockingIOError:
+            return
+        self._read_s, reads = boot_time_s(), self._reads
+        if has_misses:
+            if self._read_s > self._missed_s + REPORT_S:
+                self._misses_due = MISSES_MIN
+            self._missed_s = self._read_s
+        for kind, subject in notes:
+            self._miss_count += has_misses and kind not in ("used", "opened")
+            listed = getattr(reads, kind)
+            if len(listed) >= REPORTED_MAX[kind]:
+                continue
+            if kind != "questions":
+                listed.append(subject.decode(errors="replace"))
+            elif (question := pb.Permit(user=subject[0], acls=subject[1])) not in listed:
+                listed.append(question)
+        if self._is_idle or self._miss_count >= self._misses_due or len(reads.opened) >= REPORTED_MAX["opened"] // 2:
+            self._is_report_due.set()
+
+    def _take_reads(self) -> Any:
+        reads, self._reads, self._miss_count = self._reads, pb.Reads(), 0
+        reads.workerId, self._reported_s = self._worker_id(), boot_time_s()
+        reads.missed[:] = self._writer.lacking(reads.missed)
+        return reads
+
+    async def _report(self) -> None:
+        while await self._is_report_due.wait():
+            self._is_report_due.clear()
+            if self._miss_count >= self._misses_due:
+                self._misses_due = min(MISSES_MAX, 2 * self._misses_due)
+            reads = self._take_reads()
+            reads.isLeaseOver = self._is_idle
+            try:
+                await self._call(method(SERVICE, "ReportReads"), reads, REPLY_TIMEOUT_S)
+            except AlluxioError as error:
+                log.debug("Reads were not reported: %s", error)
+                await asyncio.sleep(RETRY_S)
