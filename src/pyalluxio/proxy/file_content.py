@@ -10,8 +10,6 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.proxy.exchange import Pieces
 
 PIECE_BYTES = 2 << 20
-# Each long response has a buffer of its own, so no mistake can show the bytes of one user to another.
-BUFFER_BYTES = 1 << 20
 
 
 def source(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> ClusterRange:
@@ -25,6 +23,9 @@ def pieces(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> Async
 
 
 def views(fs: AsyncFileSystem, status: FileInfo, start: int, end: int) -> Pieces:
-    """As `pieces`, for a response: each one is valid only until the next is requested."""
+    """As `pieces`, for a response: each one is valid only until the next is requested.
+
+    Each long response has a buffer of its own, so no mistake can show the bytes of one user to another.
+    """
     content = source(fs, status, start, end)
-    return content.pieces() if end - start <= PIECE_BYTES else content.views(memoryview(bytearray(BUFFER_BYTES)))
+    return content.pieces() if end - start <= PIECE_BYTES else content.views(memoryview(bytearray(PIECE_BYTES)))
