@@ -150,6 +150,7 @@ nav:
           - The data path: internals/data-path.md
           - The cache's policy: internals/cache-policy.md
           - The block store: internals/block-store.md
+          - Leases: internals/leases.md
           - The journal: internals/journal.md
           - Intents: internals/intents.md
           - Calls that are applied once: internals/applied-once.md

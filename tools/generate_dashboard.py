@@ -101,7 +101,7 @@ ROWS: dict[str, list[Panel]] = {
             "s",
             {
                 "{{method}}": "histogram_quantile(0.99, sum by (le, method) "
-                f"(rate(alluxio_rpc_seconds_bucket{STEP}) {OF_MASTERS}))"
+                f'(rate(alluxio_rpc_seconds_bucket{{method!="RenewLease"}}{STEP}) {OF_MASTERS}))'  # it is held back
             },
         ),
         Panel(

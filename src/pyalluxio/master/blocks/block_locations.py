@@ -190,7 +190,8 @@ class BlockLocations:
             location.marks ^= block_mark(block_id)
         self.version += 1
         self.no_longer_lost(added)
-        self.on_moved(added)
+        if location.state is LocationState.LIVE:
+            self.on_moved(added)
         return added
 
     def lose(self, block_id: int) -> None:

@@ -254,13 +254,16 @@ class Supply:
             await asyncio.sleep(0)
 
     def _offer_to_owner(self, path: str) -> None:
-        if self.demand.tree_of(path) is None or not self._recalls.ledger.is_quiet(path, self._now_s()):
+        is_wanted = len(path) <= PATH_BYTES_MAX and self.demand.tree_of(path) is not None
+        if not is_wanted or not self._recalls.ledger.is_quiet(path, self._now_s()):
             return
         self.offer(self.owners.of(path), path)
         self._offered_s.pop(path, None)
         self._offered_s[path] = self._now_s()
         if len(self._offered_s) > RECENT_MAX:
             self._offered_s.popitem(last=False)
+        if (folder := paths.parent(path)) not in self._offered_s:  # a mounted folder looks it up first
+            self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:
         missed, budget = list(self._missed), LoopBudget(STEP_PATHS)
@@ -276,7 +279,7 @@ class Supply:
         self.demand.used(path, now_s)
         if inode is None or not is_leasable(context, path, inode) or not self._recalls.ledger.is_quiet(path, now_s):
             return
-        if self.demand.tree_of(path) is None:
+        if inode.is_directory or self.demand.tree_of(path) is None:
             is_demand = not inode.is_directory
         else:  # a walk helps neither another worker than the path's, nor a reader that has only just cached the file
             is_demand = self.owners.of(path) == worker_id and now_s > self._offered_s.get(path, -math.inf) + RECENT_S

@@ -79,8 +79,12 @@ class TableWriter:
             for status in reply.statuses:
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
                     continue
-                if status.info and (has_room or tx.get(key)):
-                    self._put(tx, key, msgpack.encode(_leased(status, asked_s)), is_transient=not status.ageS)
+                old = tx.get(key)
+                if status.info and (has_room or old):
+                    leased = _leased(status, asked_s)
+                    if old and status.ageS:  # it was not recalled, and a new leader does not know how fresh it is
+                        leased.fresh_s = max(leased.fresh_s, decode_leased(old).fresh_s)
+                    self._put(tx, key, msgpack.encode(leased), is_transient=not status.ageS)
                 else:
                     tx.delete(key)
             for permit in reply.permits:

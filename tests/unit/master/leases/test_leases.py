@@ -235,12 +235,16 @@ async def test_only_a_listing_renews_freshness() -> None:
         assert all(map(holder.find, paths[2:-1]))  # at the first request
 
 
-async def test_hits_keep_their_tree_revalidated() -> None:
+@pytest.mark.parametrize("has_new_leader", [False, True])
+async def test_hits_keep_their_tree_revalidated(has_new_leader: bool) -> None:
     """The leader would see no use of a data set, and check its files one by one when they have expired."""
     async with leasing(Disk()) as (cluster, [holder]):
         await holder.read(paths := await cached(cluster, holder, 40, **{MAX_AGE: "60s"}))
         counts = cluster.master.metadata.revalidation.counts
         check_count = counts.checks
+        if has_new_leader:
+            cluster.journal.lose()
+            cluster.journal.lead()
         cluster.clock.ms += 50_000
         await renewed(cluster)
         await until(lambda: all(map(holder.find, paths)) and counts.ahead_pages)

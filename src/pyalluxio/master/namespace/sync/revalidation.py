@@ -202,6 +202,12 @@ class Revalidation:
         self._use(path, top, ages, now_s, confirmed_s)
         return True
 
+    def use_leased(self, context: ReadContext, path: str) -> None:
+        """Count the use of a path for which a worker has answered, perhaps on the evidence of an earlier leader."""
+        ages, top = self.ages_at(context, path, Wanted())
+        if not ages.is_interval and not self.use_known(path, top, ages):
+            self._use(path, top, ages, self.now_s(), NEVER_S)
+
     def fresh_until(self, context: ReadContext, path: str) -> tuple[Ages, float | None]:
         """Return the ages of a known path, and until when its status is young enough, which may be in the past.
 

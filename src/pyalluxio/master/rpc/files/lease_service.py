@@ -21,7 +21,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
@@ -131,7 +131,7 @@ class LeaseService:
             with self._master.view() as context:
                 for path in _paths(reads, "used"):
                     supply.demand.used(path, self._now_s())
-                    self._metadata.use_status(context, path, Wanted())
+                    self._metadata.revalidation.use_leased(context, path)
         for path in _paths(reads, "opened"):
             await budget.spend(path)
             with self._master.view() as context:
