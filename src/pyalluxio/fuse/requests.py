@@ -56,7 +56,7 @@ class Requests:
         self._local_users = local_users
         self._nodes = tree.nodes
         self._files = Files(tree)
-        self.large_reads = self._files.large_reads
+        self.cached_reads = self._files.cached_reads
         self._names = Names(tree, self._files)
         self._metadata = Metadata(tree, self._files)
         self._interrupted = InterruptedChanges(tree, self._files)

@@ -103,7 +103,7 @@ async def _run(
         )
         requests.passthrough.descriptor = descriptor
         requests.prune = connection.prune
-        requests.large_reads.send = connection.write_reply
+        requests.cached_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)
         if own is not None and tree.device not in (None, own.device):  # after `umount -l`, another mount is there

@@ -128,6 +128,7 @@ async def mounted(fs: AsyncFileSystem, path: str, temporary: Path) -> AsyncItera
     requests = Requests(Tree(fs, await fs.get_status(path), MountOptions(temporary=str(temporary))), memory)
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     connection = Connection(theirs.detach(), requests, memory, 1 << 17)
+    requests.cached_reads.send = connection.write_reply
     with ours:
         try:
             kernel = Kernel(ours)

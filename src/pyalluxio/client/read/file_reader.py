@@ -96,6 +96,11 @@ class AsyncFileReader:
         return self._sources.status.length
 
     @property
+    def cached_blocks(self) -> CachedBlocks:
+        """The hits of the version that is read now, for a caller that must never get another one."""
+        return self._cached
+
+    @property
     def has_failed_over(self) -> bool:
         """Whether a worker has failed to send a block, so the status with which it was opened may be outdated."""
         return self._sources.last_error is not None

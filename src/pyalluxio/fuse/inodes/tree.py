@@ -1,7 +1,7 @@
 """The mounted part of the namespace: the nodes, the client that keeps them current, and how they look to the kernel.
 
-A status comes from a worker that holds a lease for it, else from the master. Both answers are current. Only with
-`open_timeout` is a file opened by a kept status, which is void once anything newer is known about its node.
+A status comes from a worker that holds a lease for it, else from the master. Only with `open_timeout`
+is a file opened by a kept status, which is void once anything newer is known about its node.
 """
 
 from __future__ import annotations
@@ -33,13 +33,15 @@ from pyalluxio.fuse.inodes.path_gate import PathGate
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
-from pyalluxio.wire.blocks.read_frames import ONLY_WHOLE, OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
 # files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
 EXPECTED_READS = 32
-# After a change in a directory, further ones are expected for so long.
-CHANGING_S = 1.0
+# After a change in a directory, the master is asked for it and for new names in it for so long.
+CHANGING_S = 5.0
+# Within this time, workers learn the new modification time of a folder. It counts against `attr_timeout`.
+FOLDER_LAG_S = 0.5
 # For large files. The kernel reads ahead for a program that goes on, so a larger buffer would only fetch more.
 READ_BUFFER_BYTES = 32 << 10
 # `git clone` of a local folder fails unless a link that it has just made has the inode number of its source. Later on
@@ -126,7 +128,7 @@ class Tree:
             return self._learn(parent, name, *listed)
         # Each creation begins with the lookup of a missing name, which no worker can answer.
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
-        if not is_new and (hit := await self.fs.context.hits.look_up(path, WITH_STATUS)):
+        if not is_new and (hit := await self.fs.context.hits.look_up(path, self._flags_for(known, asked_s))):
             attributes = await self._attributes_in(hit, parent.children.get(name))
             node = self.nodes.learn(parent, name, attributes, asked_s)
             assert node is not None
@@ -213,6 +215,11 @@ class Tree:
         is_of_node = node.leased == (hit.stamp, node.known_s) or hit.message.fileId == node.attributes.file_id
         return hit if is_of_node else None
 
+    def _flags_for(self, node: Node | None, now_s: float) -> int:
+        """Return those with which a worker is asked for a status. Its modification time of a folder may lag."""
+        is_changing = node is not None and now_s - node.changed_s < CHANGING_S
+        return WITH_STATUS if is_changing or self.options.attr_timeout < FOLDER_LAG_S else WITH_STATUS | FOLDERS
+
     async def _attributes_in(self, hit: Hit, known: Node | None) -> Attributes:
         """Return those of a worker's status, which is only parsed if it is not the one that a node has already."""
         if known is not None and known.leased == (hit.stamp, known.known_s):
@@ -243,7 +250,7 @@ class Tree:
             return
         try:
             asked_s = monotonic()
-            hit = await self.fs.context.hits.look_up(self.nodes.path(node), WITH_STATUS)
+            hit = await self.fs.context.hits.look_up(self.nodes.path(node), self._flags_for(node, asked_s))
             if hit is not None and self.nodes.update(node, await self._attributes_in(hit, node), asked_s):
                 self._note_hit(node, hit, asked_s)
             else:
@@ -258,7 +265,8 @@ class Tree:
             return self.options.attr_timeout
         if not node.attributes.is_complete or node.changed_s > node.known_s or node in self._shared_inodes:
             return 0.0
-        return node.known_s + self.options.attr_timeout - monotonic()
+        lag_s = FOLDER_LAG_S if node.leased and node.attributes.kind == stat.S_IFDIR else 0.0
+        return node.known_s + self.options.attr_timeout - lag_s - monotonic()
 
     def stat(self, node: Node) -> Stat:
         """Return what stat(2) shows for a node."""

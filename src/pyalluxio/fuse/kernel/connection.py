@@ -28,7 +28,7 @@ import os
 import select
 import struct
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, FailedPrecondition
 from pyalluxio.fuse.kernel import callers, protocol
@@ -64,8 +64,8 @@ _WITHOUT_SLOT = WITHOUT_REPLY | {Op.INIT}
 # A request that so many further processes have not answered may be what ends them.
 ATTEMPTS_MAX = 10
 
-# The result of a read whose thread has called `write_reply` itself.
-SENT: Any = memoryview(b"")
+# The result of a read that has called `write_reply` itself.
+SENT = memoryview(b"")
 
 Handler = Callable[[Request], Awaitable[bytes]]
 # If its request is interrupted, it ends with that: its result is the errno, or 0 and the reply.
@@ -246,7 +246,7 @@ class Connection:
                 _, task = self._running.pop(request.id)
                 if was_interrupted := request.id in self._answered_early:
                     self._answered_early.remove(request.id)
-                elif result is SENT:
+                elif result is SENT:  # type: ignore[comparison-overlap]
                     self._memory.drop(request.id)
                 else:
                     self._save(request, number, result)

@@ -41,7 +41,7 @@ from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.protocol import Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.locks import Locks
-from pyalluxio.fuse.read import large_reads
+from pyalluxio.fuse.read.cached_reads import CachedReads
 from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
@@ -89,7 +89,7 @@ class Files:
         self._holder = Holder(self._read_from_cluster)
         self._page_cache = PageCache()
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
-        self.large_reads = large_reads.LargeReads()
+        self.cached_reads = CachedReads()
         self.locks = Locks()
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
@@ -183,11 +183,14 @@ class Files:
         return stale()
 
     async def read(self, request: Request, handle_id: int, offset: int, count: int) -> bytes | memoryview:
-        """Return `count` bytes, fewer only at the end of the file; or SENT if a thread has answered the request."""
+        """Return `count` bytes, fewer only at the end of the file; or SENT if the request has got them."""
         handle = self._handle(handle_id)
         node, pid = handle.node, request.pid
         node.read_bytes += count
-        by = partial(self.large_reads.answer, request.id) if count >= large_reads.BYTES_MIN else None
+        if node not in self._drafts:
+            hit = await handle.reading.hit(self.cached_reads, request.id, offset, count)
+            if hit is not None:
+                return hit
         if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
             await asyncio.shield(quiet_task(self.sync(node)))
@@ -195,7 +198,7 @@ class Files:
             draft = self._drafts.get(node)
             try:
                 data = None if draft is None else await draft.read(offset, count)
-                return await handle.reading.read(offset, count, by) if data is None else data
+                return await handle.reading.read(offset, count) if data is None else data
             except (AlluxioError, OSError) as error:
                 if handle.draft is not None and await self._ask_proc(callers.has_mapped, node, pid) is not False:
                     await handle.draft.refuse(error)  # the program gets SIGBUS amid its changes
@@ -347,7 +350,7 @@ class Files:
         unmounted_s  when the kernel disconnected, if it did: it drops the RELEASE of a file that was closed just before
         """
         self._holder.close()
-        self.large_reads.close()
+        self.cached_reads.close()
         half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
             closed_s = draft.closed_in_doubt_s

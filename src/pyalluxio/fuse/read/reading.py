@@ -12,11 +12,11 @@ however, is repeated by the kernel with a new lookup. So the first read of an un
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.client.read.cached_blocks import CachedBlocks
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
     AlluxioError,
@@ -31,8 +31,11 @@ from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree, is_cold
 from pyalluxio.fuse.kernel import device
+from pyalluxio.fuse.kernel.connection import SENT
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
+from pyalluxio.fuse.read.cached_reads import THREAD_BYTES_MIN, CachedReads
 
 # How often one read starts again with a file that was found elsewhere; concurrent reads replace each other's reader.
 FINDS_MAX = 3
@@ -40,8 +43,6 @@ FINDS_MAX = 3
 START_BYTES, START_WAIT_S = 128 << 10, 3.0
 # FileIncomplete is about its next version.
 _PATH_CHANGED = (NotFound, OutOfRange, FileIncomplete, IsDirectory, NotDirectory)
-
-ReadRange = Callable[[AsyncFileReader, int, int], Awaitable[bytes | memoryview]]
 
 
 class Reading:
@@ -51,6 +52,8 @@ class Reading:
     _left_path: str | None = None  # the node's, when the file was found elsewhere
     _permit: FileInfo | Hit | None = None  # until the reader is opened with it
     _file: AsyncFileReader | None = None
+    _blocks: CachedBlocks  # of the version with which that reader was opened; it may move on to another
+    _blocks_file_id = 0
     _start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
 
     def __init__(
@@ -66,8 +69,7 @@ class Reading:
         self._start_file_id = node.attributes.file_id
         self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
         if isinstance(opened, AsyncFileReader):
-            self._file = opened
-            self._allow_for_kernel(opened)
+            self._adopt(opened)
         else:
             self._permit = opened
 
@@ -95,17 +97,31 @@ class Reading:
             await self.close()
             raise
 
-    async def read(self, offset: int, count: int, by: ReadRange | None = None) -> bytes | memoryview:
-        """Return `count` bytes, fewer only at the end of the file.
-
-        by  reads in place of `pread_in_run`, if its result is all of this one
-        """
-        start, node = self._start, self._node
-        if self.content and node.attributes.file_id == self._start_file_id:
+    async def hit(self, reads: CachedReads, request_id: int, offset: int, count: int) -> memoryview | None:
+        """Return a range of the content, or SENT for cached bytes; None if it needs `read`. It needs no path."""
+        node = self._node
+        file_id, count = node.attributes.file_id, min(count, node.attributes.size_bytes - offset)
+        if not 0 < count <= TRANSFER_BYTES_MAX or (self._start is not None and offset < START_BYTES):
+            return None
+        if self.content and file_id == self._start_file_id:
             node.was_read = True
             return memoryview(self.content)[offset : offset + count]
+        if self._permit is not None:
+            await self._use_permit()
+        if (file := self._file) is None or file_id != self._blocks_file_id or file.cached_blocks is not self._blocks:
+            return None
+        work = reads.answer(request_id, self._blocks, offset, count)
+        # Reads of other bytes keep their order, by which the client reads ahead.
+        if not await (reads.in_thread(work) if count >= THREAD_BYTES_MIN and file.cached_bytes_at(offset) else work):
+            return None
+        node.was_read = True
+        return SENT
+
+    async def read(self, offset: int, count: int) -> bytes | memoryview:
+        """Return `count` bytes, fewer only at the end of the file."""
+        start, node = self._start, self._node
         if start is None or offset >= START_BYTES or (start.done() and start.exception()):
-            return await self._read_anywhere(offset, count, by)
+            return await self._read_anywhere(offset, count)
         end = min(offset + count, node.attributes.size_bytes)
         first = await asyncio.shield(start)
         if end >= len(first):
@@ -116,12 +132,12 @@ class Reading:
             return await self._read_anywhere(offset, count)
         return first[offset:end] if is_within else b"".join((first[offset:], rest))
 
-    async def _read_anywhere(self, offset: int, count: int, by: ReadRange | None = None) -> bytes | memoryview:
+    async def _read_anywhere(self, offset: int, count: int) -> bytes | memoryview:
         finds_left = FINDS_MAX if self._follows else 0
         while True:
             file_id, find_count = self._node.attributes.file_id, self._find_count
             try:
-                return await self._read(offset, count, by or AsyncFileReader.pread_in_run)
+                return await self._read(offset, count)
             except AlluxioError as error:
                 self._tree.drop_status(self._node)
                 if self._node.attributes.file_id != file_id:
@@ -149,13 +165,12 @@ class Reading:
                 self._tree.drop_status(self._node)
             await file.close()
 
-    async def _read(self, offset: int, count: int, by: ReadRange) -> bytes | memoryview:
-        if self._lock.locked() or (file := self._reader_of_node()) is None:
-            async with self._lock:
-                file = await self._opened()
+    async def _read(self, offset: int, count: int) -> bytes | memoryview:
+        async with self._lock:
+            file = await self._opened()
         status = file.version
         try:
-            data = await by(file, offset, count)
+            data = await file.pread_in_run(offset, count)
         except InvalidArgument:
             if file is self._file:
                 raise
@@ -167,20 +182,20 @@ class Reading:
         self._node.was_read = True
         return data
 
-    def _reader_of_node(self) -> AsyncFileReader | None:
-        """Return the open reader, unless this mount has renamed or rewritten its file."""
-        if (file := self._file) is None or (status := file.version).file_id != self._node.attributes.file_id:
-            return None
-        return file if self._tree.nodes.find_path(self._node) in (status.path, None, self._left_path) else None
+    async def _use_permit(self) -> None:
+        """Open the reader with the status of the open, which needs no call and so never waits."""
+        if self._permit is not None and (status := self.status) is not None:
+            self._permit = None
+            self._adopt(await self._tree.fs.open_file(status.path, status=status, is_checked=True))
 
     async def _opened(self) -> AsyncFileReader:
-        """Return the reader of the node's file; a new one if necessary."""
-        if self._permit is not None and (status := self.status) is not None:
-            self._permit, self._file = None, await self._tree.fs.open_file(status.path, status=status, is_checked=True)
-            self._allow_for_kernel(self._file)
-        if (file := self._reader_of_node()) is not None:
+        """Return the reader; a new one after this mount has renamed or rewritten the file."""
+        await self._use_permit()
+        node, file = self._node, self._file
+        path = self._tree.nodes.find_path(node)
+        is_of_node = file is not None and file.version.file_id == node.attributes.file_id
+        if file is not None and is_of_node and path in (None, file.version.path, self._left_path):
             return file
-        node, path = self._node, self._tree.nodes.find_path(self._node)
         await self._close_file()
         if path is None:
             raise OutOfRange(node.name)
@@ -188,8 +203,7 @@ class Reading:
         if not node.attributes.is_same_file(Attributes.of(file.version)):
             await file.close()
             raise OutOfRange(path)
-        self._file = file
-        self._allow_for_kernel(file)
+        self._adopt(file)
         return file
 
     async def _find(self, find_count: int) -> bool:
@@ -202,15 +216,16 @@ class Reading:
             file = await holds.find(tree.fs, node.attributes, path or tree.path_in(tree.nodes.root, node.name))
             if file is None:
                 return False
-            former, self._file, self._left_path = self._file, file, path
+            former, self._left_path = self._file, path
             self._find_count += 1
-            self._allow_for_kernel(file)
+            self._adopt(file)
             if former is not None:
                 await former.close()
             return True
 
-    def _allow_for_kernel(self, file: AsyncFileReader) -> None:
-        tree = self._tree
+    def _adopt(self, file: AsyncFileReader) -> None:
+        tree, self._file = self._tree, file
+        self._blocks, self._blocks_file_id = file.cached_blocks, file.version.file_id
         if tree.device is not None and not tree.options.direct_io:
             # It requests its next window when the program enters the current one.
             file.allow_for(2 * device.read_ahead_bytes(tree.device))

@@ -1,0 +1,205 @@
+"""What a cached read costs a mount with default options, in counts, and that the savings hide no change."""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import os
+import signal
+import sys
+import urllib.request
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from pyalluxio.client import FileSystem
+from tests.support.e2e import cluster as clusters
+from tests.support.e2e import counting_mount, mounted
+from tests.support.e2e.cluster import HOST, Cluster
+from tests.support.e2e.mounted import Host, Mounted, needs_fuse
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.e2e, needs_fuse]
+
+MB, COUNT = 1 << 20, 100
+SMALL = {f"set/{number % 20}/{number}": os.urandom(10_000 + number) for number in range(COUNT)}
+LARGE = os.urandom(16 * MB + 5)
+OPTIONS = (
+    "write_type=MUST_CACHE,alluxio.security.login.username=ann,alluxio.user.metrics.heartbeat.interval=2s,"
+    "alluxio.user.short.circuit.enabled=false,alluxio.user.hostname=client.invalid"
+)
+CHANGED = ("replaced", "deleted", "closed", "folder-closed", "folder-renamed", "rewritten")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with clusters.running(tmp_path_factory.mktemp("cluster")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def fs(cluster: Cluster) -> Iterator[FileSystem]:
+    with cluster.file_system(user_file_writetype_default="MUST_CACHE") as client:
+        client.write_many({f"/{name}": content for name, content in SMALL.items()}, recursive=True)
+        client.write_bytes("/set/large", LARGE, block_size_bytes=5 * MB + 4096)
+        for name in CHANGED:
+            client.create_directory(f"/{name}", mode=0o777)
+            client.write_bytes(f"/{name}/f", b"old", mode=0o666)
+        yield client
+
+
+@pytest.fixture(scope="module")
+def host(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
+    with mounted.host(tmp_path_factory.mktemp("host"), cluster.client) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def mount(host: Host, fs: FileSystem) -> Mounted:
+    folder = host.new_folder()
+    host.run(f"{sys.executable} -P {counting_mount.__file__} fuse mount -o {OPTIONS} / {folder}")
+    return host.at(folder)
+
+
+def counts(mount: Mounted) -> Counter[str]:
+    """Return what the mount has done since the last call. `os.getxattr` would ask twice for a long value."""
+    text = ctypes.create_string_buffer(4096)
+    assert ctypes.CDLL(None).getxattr(bytes(mount.here), counting_mount.COUNTS.encode(), text, len(text)) > 0
+    return Counter(json.loads(text.value))
+
+
+def once_leased(mount: Mounted, work: Callable[[], object]) -> Counter[str]:
+    """Repeat some work until it calls no master, and return the counts of that round."""
+    rounds = []
+
+    def calls_no_master() -> bool:
+        counts(mount)
+        work()
+        rounds.append(counts(mount))
+        print(rounds[-1])
+        return not rounds[-1]["masters"]
+
+    wait_until(calls_no_master, 60, "a round without a call to a master")
+    return rounds[-1]
+
+
+def read_small(mount: Mounted, names: Iterable[str] = SMALL, *, keeps_pages: bool) -> None:
+    for name in names:
+        with (mount.here / name).open("rb") as file:
+            if not keeps_pages:
+                drop_pages(file.fileno())
+            assert file.read() == SMALL[name]
+
+
+def drop_pages(descriptor: int) -> None:
+    os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def test_a_small_file_takes_one_round_trip_besides_its_lookup(host: Host, mount: Mounted) -> None:
+    """As in a long epoch, the kernel has forgotten all names, also those of the folders."""
+
+    def epoch() -> None:
+        host.run(f"mount --internal-only --options-mode ignore -o remount,nosuid,nodev {mount.folder}")
+        counts(mount)  # without the work of that command
+        read_small(mount, keeps_pages=False)
+
+    used = once_leased(mount, epoch)
+    assert used["LOOKUP"] > used["OPEN"] == used["READ"] == COUNT and not used["FLUSH"]
+    assert used["replies"] - used["LOOKUP"] < 4.2 * COUNT  # OPEN, IOCTL, READ, RELEASE
+    assert used["workers"] <= used["LOOKUP"] + used["GETATTR"] + COUNT + 1
+    assert used["tasks"] < COUNT / 10
+    assert used["Python calls"] < 400 * COUNT
+
+
+def test_opens_that_the_page_cache_serves_count_as_hits(mount: Mounted, cluster: Cluster) -> None:
+    def page(name: str) -> str:
+        port = cluster.master.properties["alluxio.master.web.port"]
+        with urllib.request.urlopen(f"http://{HOST}:{port}/{name}", timeout=30) as answer:
+            return str(answer.read().decode())
+
+    def served() -> Counter[str]:
+        return Counter(json.loads(page("api/v1/master/hits")).get("pageCache", {}))
+
+    read_small(mount, keeps_pages=True)
+    used = once_leased(mount, lambda: read_small(mount, keeps_pages=True))
+    assert used["READ"] < COUNT / 2  # some kernels reclaim idle pages early
+    assert used["Python calls"] < 300 * COUNT
+    wait_until(lambda: served()["opens"] >= COUNT / 2, what="the mount's report")
+    assert 10_000 <= (sums := served())["hitBytes"] / sums["opens"] <= 10_000 + COUNT
+    assert "page cache has served" in page("hits")
+
+
+def test_a_range_is_one_request_and_threads_answer_a_stream(mount: Mounted) -> None:
+    with (mount.here / "set/large").open("rb", buffering=0) as file:
+
+        def ranges() -> None:
+            drop_pages(file.fileno())
+            for offset in range(COUNT << 17, 0, -1 << 17):
+                assert os.pread(file.fileno(), 4096, offset) == LARGE[offset : offset + 4096]
+
+        ranges()
+        used = once_leased(mount, ranges)
+        assert COUNT == used["READ"] <= used["workers"] <= COUNT + used["GETATTR"] + used["LOOKUP"]
+        assert used["tasks"] < COUNT / 10 and not used["in threads"]
+        assert used["Python calls"] < 70 * COUNT
+        drop_pages(file.fileno())
+        assert file.read() == LARGE
+        assert counts(mount)["in threads"] >= 8
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "expected"),
+    [
+        ("replaced", lambda fs, at: fs.write_bytes(f"{at}/f", b"new", overwrite=True), b"new"),
+        ("deleted", lambda fs, at: fs.delete(f"{at}/f"), FileNotFoundError),
+        ("closed", lambda fs, at: fs.set_attribute(f"{at}/f", mode=0o600), PermissionError),
+        ("folder-closed", lambda fs, at: fs.set_attribute(at, mode=0o700), PermissionError),
+        ("folder-renamed", lambda fs, at: fs.rename(at, "/elsewhere"), FileNotFoundError),
+    ],
+)
+def test_the_next_open_sees_a_change_by_another_client(
+    mount: Mounted, fs: FileSystem, name: str, change: Callable[[FileSystem, str], object], expected: object
+) -> None:
+    file = mount.here / name / "f"
+    once_leased(mount, file.read_bytes)
+    change(fs, f"/{name}")
+    assert content_or_error(file) == expected
+
+
+def content_or_error(file: Path) -> object:
+    try:
+        return file.read_bytes()
+    except OSError as error:
+        return type(error)
+
+
+def test_a_content_that_came_with_an_open_does_not_outlive_a_write(mount: Mounted) -> None:
+    """All descriptors of a mount share their pages, so the old bytes would come back for every reader."""
+    file = mount.here / "rewritten/f"
+    once_leased(mount, file.read_bytes)
+    read_small(mount, ["set/0/0"] * 3, keeps_pages=False)  # from now on, opens bring contents
+    with file.open("rb", buffering=0) as reader:
+        file.write_bytes(b"newer")
+        drop_pages(reader.fileno())
+        assert reader.read() == b"newer"
+
+
+def test_a_hung_worker_delays_only_the_reads_that_need_it(mount: Mounted, cluster: Cluster) -> None:
+    """The large reads have begun in threads, and go on as tasks."""
+    with (mount.here / "set/large").open("rb", buffering=0) as file, ThreadPoolExecutor(1) as pool:
+        assert file.read() == LARGE
+        drop_pages(file.fileno())
+        counts(mount)
+        os.kill(cluster.worker.pid, signal.SIGSTOP)
+        try:
+            waiting = pool.submit(os.pread, file.fileno(), len(LARGE), 0)
+            wait_until(lambda: counts(mount)["in threads"], what="a late read")
+            assert (mount.here / "set/1/1").stat().st_size == len(SMALL["set/1/1"])
+            (mount.here / "rewritten/folder").mkdir()
+            assert not waiting.done()
+        finally:
+            os.kill(cluster.worker.pid, signal.SIGCONT)
+        assert waiting.result(60) == LARGE

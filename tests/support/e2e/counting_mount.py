@@ -1,0 +1,59 @@
+"""The program `alluxio`, whose mounts count the work of their event loop.
+
+Reading `COUNTS` of the mounted folder returns the counts since the last time, as JSON: the kernel's requests by their
+names, and the keys of `_COUNTED`. The kernel keeps the order of requests, so all earlier ones are included.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from collections import Counter
+from types import FrameType
+from typing import Any
+
+from pyalluxio.client.masters.master_client import MasterClient
+from pyalluxio.fuse.kernel.connection import Connection
+from pyalluxio.fuse.kernel.protocol import Op
+from pyalluxio.fuse.ops.metadata import Metadata
+from pyalluxio.fuse.read import cached_reads
+from pyalluxio.wire.links.read_link import ReadLink
+
+COUNTS = "system.counts"
+_COUNTED = {
+    MasterClient._acquire.__code__: "masters",
+    ReadLink.ask.__code__: "workers",
+    Connection.write_reply.__code__: "replies",
+    cached_reads._settle.__code__: "in threads",
+}
+_counts: Counter[str] = Counter()
+
+
+def _note(frame: FrameType, event: str, _: object) -> None:
+    if event == "call":
+        _counts["Python calls"] += 1
+        if frame.f_code is Connection._begin.__code__:
+            _counts[Op(frame.f_locals["request"].op).name] += 1
+        elif frame.f_code in _COUNTED:
+            _counts[_COUNTED[frame.f_code]] += 1
+
+
+def _new_task(loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:
+    _counts["tasks"] += 1
+    return asyncio.Task(work, loop=loop, context=options.get("context"))
+
+
+async def _xattr(*_: object) -> bytes:
+    text = json.dumps(_counts)
+    _counts.clear()
+    asyncio.get_running_loop().set_task_factory(_new_task)
+    sys.setprofile(_note)
+    return text.encode()
+
+
+if __name__ == "__main__":
+    from pyalluxio.__main__ import main
+
+    Metadata.xattr = _xattr
+    main()
