@@ -619,8 +619,7 @@ class PathCalls:
         began_s:    has no effect; versions before 0.4 took it.
         Raises:     NotFound.  InvalidPath: a directory.  FileIncomplete: still being written.  PermissionDenied.
         """
-        opened = await self._open(path, read_type, status, is_checked=is_checked)
-        assert not isinstance(opened, bytes), "only with `is_whole`"
+        opened: AsyncFileReader = await self._open(path, read_type, status, is_checked=is_checked)
         return opened
 
     async def _open(
@@ -631,8 +630,12 @@ class PathCalls:
         *,
         is_checked: bool = False,
         is_whole: bool = False,
-    ) -> AsyncFileReader | bytes:
-        """Open a file, from any thread. With `is_whole`, return the content instead if it comes with the lookup."""
+        takes_hit: bool = False,
+    ) -> Any:
+        """Return an open file, from any thread.
+
+        If the content comes with the lookup, `is_whole` returns those bytes instead, and `takes_hit` the `Hit`.
+        """
         context, path, content = self._context, self._path_to_read(path), None
         kind = context.defaults_at(path).read_type if read_type is None else one_of(read_type, READ_TYPES, "Read type")
         prefetched = self.prefetcher.opening(path, kind)
@@ -643,8 +646,8 @@ class PathCalls:
         elif prefetched is None or not prefetched.workers:
             flags, length = (0, DATA_BYTES_MAX) if is_whole else (WITH_STATUS, SMALL_BLOCK_BYTES_MAX)
             hit = await context.hits.look_up(path, flags | OPENS | ONLY_WHOLE, 0, length, kind)
-            if hit is not None and is_whole and hit.data is not None:
-                return hit.data
+            if hit is not None and hit.data is not None and (is_whole or takes_hit):
+                return hit if takes_hit else hit.data
             if hit is not None:
                 status, content = hit.status, hit.data
         if status is None:
@@ -784,7 +787,7 @@ class PathCalls:
 
     async def read_bytes(self, path: StrPath, *, read_type: str | None = None, began_s: float | None = None) -> bytes:
         """Return a whole file; the options are those of `open_file`."""
-        opened = await self._open(path, read_type, is_whole=True)
+        opened: AsyncFileReader | bytes = await self._open(path, read_type, is_whole=True)
         if isinstance(opened, bytes):
             return opened
         async with opened as file:

@@ -11,11 +11,12 @@ from typing import Any, Self, TypeVar
 from fsspec.asyn import AsyncFileSystem
 from fsspec.spec import AbstractBufferedFile
 
+from pyalluxio.client.hits import Hit
 from pyalluxio.client.read.file_reader import AsyncFileReader, FileReplaced, has_other_content
 from pyalluxio.client.write.discard_on_error import DiscardOnError, OnClose
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import OutOfRange
+from pyalluxio.errors import InvalidArgument, OutOfRange
 from pyalluxio.fsspec import reads
 from pyalluxio.fsspec.details import Details, details_of
 from pyalluxio.wire.blocks.buffers import writable_view
@@ -38,6 +39,10 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
 
     loc: int
     _details: Details | None
+    # A file has one of these three. With a hit, all of it is in the buffer.
+    _reader: AsyncFileReader | None = None
+    _writer: AsyncFileWriter | None = None
+    _hit: Hit | None = None
     _buffered, _buffered_at = b"", 0
 
     def __init__(
@@ -53,15 +58,16 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
         **options: Any,
     ) -> None:
         self._closed = True  # until it is open, there is nothing to close
-        self._reader: AsyncFileReader | None = None
-        self._writer: AsyncFileWriter | None = None
-        self._process_id = os.getpid()
-        self._on_error = DiscardOnError(path)
         self._options = options
         if mode == "rb":
-            self._reader = fs.with_client(reads.open_with_first_block, path, **options)
-            size = self._reader.length
+            opened = fs.with_client(reads.open_file, path, **options)
+            if isinstance(opened, Hit):
+                self._hit, self._buffered, opened.data = opened, opened.data or b"", None
+            else:
+                self._reader, self._process_id = opened, os.getpid()
+            size = opened.length
         else:
+            self._process_id, self._on_error = os.getpid(), DiscardOnError(path)
             options["overwrite"] = mode == "wb"
             options.setdefault("recursive", True)
             self._writer = fs.run(fs.open_writer, path, **options)
@@ -75,7 +81,8 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     def details(self) -> Details:
         """What `info` says about the file; if it is read, about the version that was opened."""
         if self._details is None:
-            self._details = self.fs.info(self.path) if self._reader is None else details_of(self._reader.status)
+            opened = self._reader or self._hit
+            self._details = self.fs.info(self.path) if opened is None else details_of(opened.status)
         return self._details
 
     @details.setter
@@ -112,7 +119,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     def readinto(self, buffer: Any) -> int:
         """Fill `buffer`, less of it only at the end of the file; return the number of bytes."""
         view = writable_view(buffer)
-        if len(view) < BUFFER_BYTES or not self._may_pass_cache() or self.loc >= self.size:
+        if len(view) < BUFFER_BYTES or self._hit or not self._may_pass_cache() or self.loc >= self.size:
             return int(super().readinto(view))
         reader = self._reader_here()
         if not self._reads_in_order and reader.pread_now(self.loc, view) is None:
@@ -165,6 +172,10 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
     def _fetch_range(self, start: int, end: int) -> bytes:
         if end <= start:
             return b""
+        if self._hit is not None:
+            if self._closed:
+                raise InvalidArgument(f"{self.path} is closed.")
+            return self._buffered[start:end]
         reader = self._reader_here()
         return self._receive(reader, reader.pread(start, end - start))
 
@@ -204,7 +215,7 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def write(self, data: Any) -> int:
         """Append bytes; they are sent when a block is full."""
-        if self._on_error.is_inherited:
+        if self._writer is not None and self._on_error.is_inherited:
             self._on_error.check_write()
         return int(super().write(data))
 
@@ -256,19 +267,22 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
                 self.discard()
             return
         super().close()
+        self._buffered = b""
         if self._reader is not None:
             self._drop()
 
     def __enter__(self) -> Self:
-        self._on_error.enter_with()
+        if self._writer is not None:
+            self._on_error.enter_with()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if self._on_error.is_waiting:
-            self.closed = False
-        self._on_error.leave_with()
-        if kind is not None and self._writer is not None and not self.closed:
-            self.discard()
+        if self._writer is not None:
+            if self._on_error.is_waiting:
+                self.closed = False
+            self._on_error.leave_with()
+            if kind is not None and not self.closed:
+                self.discard()
         self.close()
 
     def __del__(self) -> None:
@@ -278,10 +292,9 @@ class AlluxioFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def _drop(self) -> None:
         """Release what the workers hold for this file, without waiting for it."""
-        if self._process_id != os.getpid() or sys.is_finalizing():
+        if self._hit is not None or self._process_id != os.getpid() or sys.is_finalizing():
             return
         if self._reader is not None:
-            self._buffered = b""
             self.fs.close_reader(self._reader)
         elif self._writer is not None and self.autocommit:
             self.fs.post(self._writer.abandon())

@@ -510,6 +510,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def open(self, path: Any, mode: str = "rb", *args: Any, compression: str | None = None, **options: Any) -> Any:
         """Open a file, with the arguments of `fsspec.spec.AbstractFileSystem.open`."""
+        if mode == "rb" and not (args or compression or options):
+            return self._open(self._strip_protocol(path))
         if "r" in mode:
             return super().open(path, mode, *args, compression=compression, **options)
         if "b" not in mode:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyalluxio import path as paths
 from pyalluxio.client.callers_thread import on_loop
+from pyalluxio.client.hits import Hit
 from pyalluxio.errors import FileDoesNotExist, NotDirectory, NotFound
 from pyalluxio.wire.blocks.read_frames import OPENS, WITH_STATUS
 
@@ -42,10 +43,14 @@ async def _from_leader(client: AsyncFileSystem, path: str, confirm_absence: bool
     return status
 
 
-async def open_with_first_block(client: AsyncFileSystem, path: str, **options: Any) -> AsyncFileReader:
-    """Open a file, and its first block if that is on this host: then all of a small file is of one version."""
-    file = await client.open_file(path, **options)
-    if file.can_open_at(0):
+async def open_file(client: AsyncFileSystem, path: str, **options: Any) -> AsyncFileReader | Hit:
+    """Return all of a small cached file, for which a reader would double the client's work; or else a reader.
+
+    That has its first block open if it is on this host: then all of a file of one block is of one version.
+    """
+    file: AsyncFileReader | Hit
+    file = await (client.open_file(path, **options) if options else client._open(path, None, takes_hit=True))
+    if not isinstance(file, Hit) and file.can_open_at(0):
         await file.open_at(0)
     return file
 

@@ -264,7 +264,7 @@ def test_a_mapped_model(site: Site, in_mount: Opener) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("interface", [*(["python"] if IS_FULL else []), IN_MOUNT])
 def test_a_model_in_the_order_of_its_layers(site: Site, interface: str, request: pytest.FixtureRequest) -> None:
-    """Its loader jumps every few MB. It would wait for the bucket each time, and call the worker for each MB."""
+    """Its loader jumps every few MB. It would wait for the bucket each time."""
     expected = memoryview(content(LARGE.removeprefix("/bucket/"), LARGE_BYTES))
 
     @contextlib.contextmanager
@@ -300,7 +300,8 @@ def test_a_model_in_the_order_of_its_layers(site: Site, interface: str, request:
         load(read, TENSORS_AT)
     assert site.fetched_by(lambda: None) == 0
     sent_bytes, calls = site._metric("BytesReadRemote") - sent_bytes, site._metric("BlocksReadRemote") - calls
-    assert LARGE_BYTES <= sent_bytes <= 1.2 * LARGE_BYTES and 5 <= calls <= 2 * len(TENSORS_AT)
+    # Each of the kernel's requests for cached bytes is one hit, with nothing sent ahead.
+    assert LARGE_BYTES <= sent_bytes <= 1.02 * LARGE_BYTES and calls <= LARGE_BYTES // MB + 2 * len(TENSORS_AT)
 
 
 def test_polars_through_the_endpoint(site: Site, tmp_path: Path) -> None:

@@ -172,9 +172,14 @@ def test_a_warm_reader_makes_no_further_call(site: Site) -> None:
         paths = by_walk(fs, f"{site.top}/small/d000")
         site.read_in_order(fs.read_bytes, paths)
         wait_until(lambda: all(one.blocks[0].locations for one in fs.find(f"{site.top}/small/d000")))
-        site.calls.clear()
-        site.read(fs.read_bytes, paths)
-        assert site.calls == {"GetStatus": 20, "GetBlock": 20}
+
+        def reads_without_calls() -> bool:
+            site.calls.clear()
+            site.read(fs.read_bytes, paths)
+            assert not site.calls["FetchAhead"] and site.calls["GetStatus"] <= len(paths)
+            return not site.calls
+
+        wait_until(reads_without_calls, what="the workers' leases")
 
 
 def test_a_policy_that_takes_turns_reads_where_the_file_was_fetched(site: Site) -> None:
