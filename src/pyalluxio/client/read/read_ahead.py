@@ -213,8 +213,8 @@ class Stream:
             end = run.limit
         elif block.locations and needed_to + ahead_bytes > end and not sources.is_cached(end, end + 1):
             return 0, False  # the next block has to be requested ahead
-        if not block.locations:  # the pages that an earlier reader has left reach at least so far
-            return min(end, needed_to + (position - run.sought_to) // (2 * SHARE_AFTER_JUMP)), False
+        if not block.locations:  # a page that is not needed may be missing, and would turn the hit into a fetch
+            return min(end, needed_to + (block.offset - needed_to) % SPAN_BYTES), False
         # A stream that is abandoned costs its link, so it has to save a request at least.
         is_streamed = ahead_bytes >= max(needed_bytes, REQUEST_BYTES_MIN) or run.expected_to > position
         return min(end, max(needed_to + ahead_bytes, position + SPAN_BYTES)), is_streamed
