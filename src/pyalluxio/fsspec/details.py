@@ -23,12 +23,13 @@ def details_of(status: FileInfo) -> Details:
         "owner": status.owner,
         "group": status.group,
         "file_id": status.file_id,
+        "stable_id": status.stable_id,
     }
 
 
 def version_of(details: Details) -> str:
     """Return a key that changes with the content.
 
-    Times stay out: setting a TTL changes the modification time. A file that is written or loaded anew has a new id.
+    Times stay out: setting a TTL changes the modification time. Each version of a file has its own stable id.
     """
-    return sha256(f"{details['file_id']} {details['size']}".encode()).hexdigest()
+    return sha256(f"{details['stable_id']} {details['size']}".encode()).hexdigest()

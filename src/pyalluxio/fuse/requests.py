@@ -386,7 +386,7 @@ class Requests:
             kind = _UNKNOWN_KIND if is_unclear(status) else kind_of(status)
             child = None if kind == _UNKNOWN_KIND else self._listed(listing, status)
             known = child or directory.children.get(status.name)
-            inode = inode_number(status.file_id) if known is None else known.inode
+            inode = inode_number(status.stable_id) if known is None else known.inode
             reply += protocol.NO_ENTRY if child is None else self._entry(child)
             reply += protocol.directory_entry(name, inode, kind, offset)
         listing.note_sent(start, offset - 2)

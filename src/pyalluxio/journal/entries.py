@@ -501,6 +501,18 @@ class CertificateRestoredEntry(Struct):
     serial: str
 
 
+class LoadedEntry(Struct):
+    """An inode is as its under storage has reported it; see `master/state/loaded.py`."""
+
+    id: int
+
+
+class ForgetEntry(Struct):
+    """Drops such an inode with the records of its blocks. Its path still exists, so its parent keeps its times."""
+
+    id: int
+
+
 class PublicationEntry(Struct):
     """A worker may store an object at the key of `path`; see `master/ops/publication_state.py`.
 
@@ -624,6 +636,8 @@ Entry = (
     | TokenRemovedEntry
     | CertificateRevokedEntry
     | CertificateRestoredEntry
+    | LoadedEntry
+    | ForgetEntry
     | PublicationEntry
     | PublicationClosedEntry
     | LeaseEntry

@@ -29,6 +29,7 @@ from pyalluxio.master.cluster.shares import Shares
 from pyalluxio.master.cluster.takeovers import Takeovers
 from pyalluxio.master.commit.path_locks import PathLocks
 from pyalluxio.master.commit.pipeline import Pipeline
+from pyalluxio.master.forgetting.forgetting import Forgetting
 from pyalluxio.master.jobs.copy.copy_calls import CopyCalls
 from pyalluxio.master.jobs.copy.copy_run import CopyKind, CopyParts
 from pyalluxio.master.jobs.job import JobKind
@@ -312,6 +313,9 @@ class Master:
         self.publications = Publications(self.file_system, self.reconciler, self.persistence, self.metadata.resync)
         self.persistence.publications = self.publications
         self.given_up_files = GivenUpFiles(self.file_system, self.publications)
+        self.forgetting = Forgetting(
+            conf, self.file_system, self.metadata, self.block_master.holds, self.recalls, self.jobs.running_paths
+        )
         self.restore = Restore(conf, store, self.pipeline, user)
         self._drain = WorkerDrain(self.file_system, self.block_master, fetches.copy, self.persistence)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -322,7 +326,12 @@ class Master:
         """Connect leases to everything that changes a status without a commit."""
         files, registry, times = self.file_system, self.block_master.registry, self.metadata.times
         supply = Supply(files, registry, self.recalls, self.block_master.options.grants_read_leases)
-        registry.blocks.on_moved = registry.partial.on_moved = supply.blocks_moved
+
+        def blocks_moved(block_ids: Sequence[int]) -> None:
+            supply.blocks_moved(block_ids)
+            self.forgetting.blocks_moved(block_ids)
+
+        registry.blocks.on_moved = registry.partial.on_moved = blocks_moved
         times.on_listed, times.on_invalid = supply.listed, self.recalls.send
         files.recall, files.choose_container = self.recalls.recall, supply.container_for
         return supply
@@ -446,6 +455,7 @@ class Master:
         self._spawn(restarted(self.given_up_files.run, "given-up-files"), "given-up-files", self._leading_tasks)
         self._spawn(restarted(self.overflowed.run, "overflowed-blocks"), "overflowed-blocks", self._leading_tasks)
         self._spawn(restarted(self.lost_files.run, "lost-files"), "lost-files", self._leading_tasks)
+        self._spawn(restarted(self.forgetting.run, "forgetting"), "forgetting", self._leading_tasks)
         self._spawn(restarted(self.jobs.run, "jobs"), "jobs", self._leading_tasks)
         self._spawn(restarted(self.watched_paths.run, "watched-paths"), "watched-paths", self._leading_tasks)
         self._spawn(restarted(self.replication.run, "replication"), "replication", self._leading_tasks)
@@ -511,6 +521,7 @@ class Master:
         self.block_master.registry.partial.files_changed(changed)
         if led:
             self.leases.inodes_changed(changed)
+            self.forgetting.inodes_changed(changed)
             self.replication.changed(changed)
             self.persistence.forget_deleted(changed, self._store.read)
         for effect in effects:

@@ -187,6 +187,7 @@ METRICS = (
         for position, name in enumerate(names)
     ),
     Metric("Master.FilesPersisted", COUNTER, MASTER, "files that were persisted after their creation"),
+    Metric("Master.PathsForgotten", COUNTER, MASTER, "uncached files and folders that were dropped above the budget"),
     Metric("Master.FilesReverted", COUNTER, MASTER, "lost files that got their older, stored version back"),
     Metric("Master.AsyncPersistSuccess", COUNTER, MASTER, "the same as `Master.FilesPersisted`"),
     Metric("Master.AsyncPersistFileCount", COUNTER, MASTER, "the same as `Master.FilesPersisted`"),

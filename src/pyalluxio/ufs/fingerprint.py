@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from functools import lru_cache
+from hashlib import blake2b
 
 from msgspec import Struct
 
@@ -115,6 +116,13 @@ def is_same_content(text: str, other_text: str) -> bool:
     """Return whether two fingerprints prove that they mean the same version of a file."""
     one, other = parse(text), parse(other_text)
     return one is not None and other is not None and one.content_hash is not None and one.matches_content(other)
+
+
+def stable_id(path: str, text: str, length_bytes: int) -> int:
+    """Return a number for a version of a stored file, or with "" and 0 for a directory; no inode has it as its id."""
+    content_hash = text.partition("CONTENT_HASH|")[2].partition(" ")[0]
+    digest = blake2b(f"{length_bytes} {content_hash} {path}".encode(errors="surrogatepass"), digest_size=8).digest()
+    return 1 << 62 | int.from_bytes(digest) >> 3
 
 
 def written_hash(content_hash: str) -> str:

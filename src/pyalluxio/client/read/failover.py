@@ -45,8 +45,12 @@ class Sources(ABC):
         """Close a source that has not failed."""
         await source.close()
 
-    async def check_version(self, error: AlluxioError) -> None:  # noqa: B027
-        """Raise a better error than that of a source whose block ended early, if the file has changed."""
+    async def check_version(self, error: AlluxioError, block: BlockInfo) -> BlockInfo:
+        """Raise a better error than that of a source whose block ended early, if the file has changed.
+
+        Returns:  the block as it is now. It has another id if the master had forgotten the file.
+        """
+        return block
 
     def new_retry(self) -> Retry | None:
         """Return the bounds for `pause`, or None if a read ends as soon as every source has failed."""
@@ -203,7 +207,9 @@ class BlockRead:
         if isinstance(error, LoginRefused):  # every worker asks the same master
             raise error
         if source is not None and error.status is Status.OUT_OF_RANGE:
-            await sources.check_version(error)
+            before, self.block = self.block, await sources.check_version(error, self.block)
+            if self.block.block_id != before.block_id:
+                return
         step = after_failure(
             error.status,
             was_last_resort=source is None or had_failed,

@@ -94,6 +94,12 @@ def has_other_content(opened: FileInfo, now: FileInfo) -> bool:
         return opened.length != now.length or not fingerprint.is_same_content(
             opened.ufs_fingerprint, now.ufs_fingerprint
         )
+    if opened.is_loaded and now.is_loaded and opened.file_id != now.file_id:  # the master may have forgotten it
+        return (opened.stable_id, opened.ufs_path, opened.block_size_bytes) != (
+            now.stable_id,
+            now.ufs_path,
+            now.block_size_bytes,
+        )
     if (opened.file_id, opened.length, opened.block_ids) != (now.file_id, now.length, now.block_ids):
         return True
     before, after = fingerprint.parse(opened.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)
@@ -440,8 +446,9 @@ class FileSources(Sources):
         await self._refresh()
         await self._context.workers(fresh=True)
 
-    async def check_version(self, error: AlluxioError) -> None:
+    async def check_version(self, error: AlluxioError, block: BlockInfo) -> BlockInfo:
         await self._explain(error, sync_interval_ms=0)
+        return self.block_at(block.offset)
 
     def _with_path(self, error: AlluxioError) -> AlluxioError:
         """Return a worker's error with the path of the file, since a worker knows only blocks."""

@@ -52,6 +52,7 @@ class Attributes(Struct, array_like=True, gc=False):
     is_volatile: bool = False  # the kernel must look the name up at each use
     # The permissions of the owning group if the ACL has a mask. As on Linux, `mode` then has the mask in their place.
     group_bits: int | None = None
+    stable_id: int = 0  # of a path that was loaded from the under storage
 
     @classmethod
     def of(cls, status: FileInfo) -> Attributes:
@@ -75,6 +76,7 @@ class Attributes(Struct, array_like=True, gc=False):
             xattr,
             status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
             None if mask is None else status.mode >> 3 & 7,
+            status.stable_id if status.is_loaded else 0,
         )
 
     @property
@@ -132,8 +134,8 @@ class Attributes(Struct, array_like=True, gc=False):
         if (self.size_bytes, self.is_complete) != (now.size_bytes, now.is_complete):
             return False
         if self.file_id != now.file_id:  # a negative one is made up, see `FileInfo.is_direct`
-            is_direct = min(self.file_id, now.file_id) < 0
-            return is_direct and fingerprint.is_same_content(self.ufs_fingerprint, now.ufs_fingerprint)
+            is_of_storage = min(self.file_id, now.file_id) < 0 or bool(self.stable_id and now.stable_id)
+            return is_of_storage and fingerprint.is_same_content(self.ufs_fingerprint, now.ufs_fingerprint)
         if self.ufs_fingerprint == now.ufs_fingerprint:
             return True
         before, after = fingerprint.parse(self.ufs_fingerprint), fingerprint.parse(now.ufs_fingerprint)

@@ -89,7 +89,9 @@ class PartialBlocks:
         file_ids, self._checks_all = self._files.changing() if self._checks_all else unchecked, False
         for file_id in file_ids:
             for block_id in list(self._files.get(file_id) or ()):
-                self._set(block_id, self.of(block_id))
+                self._set(block_id, held := self.of(block_id))
+                if not held:
+                    self.on_moved((block_id,))
                 yield block_id
 
     def _set(self, block_id: int, held: tuple[HeldPages, ...]) -> None:

@@ -172,6 +172,11 @@ class Jobs:
         self._saved_s = 0.0
         self._revoking: asyncio.Task[None] | None = None
 
+    def running_paths(self) -> list[str]:
+        """Return the sources and destinations of the jobs that run."""
+        running = (job.record for job in self._jobs.values() if job.is_running or job.begins_again)
+        return [path for record in running for path in (record.path, record.destination) if path]
+
     # --- requests of users -----------------------------------------------------------------------------------------
 
     async def submit_job(self, user: str, request: JobRequest, login: Identity = ANONYMOUS) -> int:
@@ -195,6 +200,7 @@ class Jobs:
             )
         await self._is_known.wait()
         self._master.check_reach(user, *filter(None, (request.path, request.destination)))
+        await self._master.bring_back(request.path)
         await kind.check(user, request)
         with self._master.view() as context:
             lineage = credentials.lineage(context, login)

@@ -122,9 +122,9 @@ class Recalls:
         """Recall a tree for a reason that is not journaled, without waiting."""
         self._wake_holders([self.ledger.recall(path, self._now_s(), is_folder=True)])
 
-    async def recall(self, path: str) -> None:
-        """Return when no worker answers for a tree, after LEASE_S at the latest. Raises NotLeader."""
-        if (wait := self._wait_for([self.ledger.recall(path, self._now_s(), is_folder=True)])) is not None:
+    async def recall(self, *tops: str) -> None:
+        """Return when no worker answers for some trees, after LEASE_S at the latest. Raises NotLeader."""
+        if (wait := self._wait_for(self.ledger.recall(top, self._now_s(), is_folder=True) for top in tops)) is not None:
             await wait
 
     def _wake_holders(self, recalls: Iterable[Recall | None]) -> list[Recall]:

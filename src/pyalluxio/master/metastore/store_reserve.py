@@ -39,6 +39,7 @@ class StoreReserve:
         self._path = path
         self._used_bytes = used_bytes
         self._report = report
+        self.free_bytes = 0  # of the disk
         self._allocated_bytes = 0
         self._is_full = False
 
@@ -74,6 +75,7 @@ class StoreReserve:
             self._report("")
 
     def _allocate(self) -> None:
+        self.free_bytes = shutil.disk_usage(self._path).free
         used_bytes = self._used_bytes()
         # Read each time, because a snapshot may have replaced the file.
         self._allocated_bytes = self._path.stat().st_size
@@ -83,5 +85,5 @@ class StoreReserve:
             with self._path.open("r+b", buffering=0) as file:
                 os.posix_fallocate(file.fileno(), start, end - start)
             self._allocated_bytes = end
-        if shutil.disk_usage(self._path).free < STEP_BYTES:
+        if self.free_bytes < STEP_BYTES:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

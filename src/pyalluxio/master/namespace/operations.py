@@ -13,7 +13,16 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Generator,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Protocol, TypeVar
@@ -131,6 +140,7 @@ class FileSystemMaster:
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
         self.choose_container: ChooseContainer | None = None
+        self.bring_back: Callable[[str], Awaitable[None]]  # loads a path if it was forgotten; `Metadata` sets it
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         self.current_names = CurrentNames(self.view, locks)
         self.under_storages = UnderStorages(

@@ -62,6 +62,10 @@ class ReservedFiles:
         found = self._by_id[file_id] if self.protects(file_id) else None
         return None if found is None else (found.user, found.file)
 
+    def paths(self) -> list[str]:
+        """Return the paths of the files that may still be created."""
+        return [each.file.request.path for each in self._by_id.values() if self._is_usable(each)]
+
     def has_any_in(self, directory: str) -> bool:
         """Return whether a file is about to be created in a directory, which therefore does not count as empty."""
         return any(

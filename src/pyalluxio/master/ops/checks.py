@@ -295,6 +295,7 @@ def check_file(context: ReadContext, file_id: int, bits: int, *, by_listing: boo
     inode = context.tx.get(INODES, file_id)
     if inode is None:
         raise FileDoesNotExist(f"Inode {file_id} does not exist.")
+    context.settings.note_use(file_id)
     path = path_of(context.tx, inode)
     is_own = not inode.is_directory and not inode.completed and inode.acl.owner == context.user
     chain = ancestors(context.tx, inode)

@@ -15,9 +15,9 @@ from typing import Any, TypeVar
 from msgspec import Struct, field
 
 from pyalluxio.errors import InvariantViolated
-from pyalluxio.journal.entries import Entry, OperationId, UpdateInodeEntry
+from pyalluxio.journal.entries import Entry, LoadedEntry, OperationId, UpdateInodeEntry
 from pyalluxio.master.ops.pin_ledger import PinLedger
-from pyalluxio.master.state import operation_ids
+from pyalluxio.master.state import loaded, operation_ids
 from pyalluxio.master.state.effects import Effect
 from pyalluxio.master.state.ids import IdAllocator
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
@@ -50,6 +50,7 @@ class OpSettings(Struct):
     mounts_in_read_only    whether a read-only mount may get mount points inside it
     use_of_server_rights   says how a mount with a URI and options would use them; "" if it would not
     pins            the limits on pins, and how much of them is used
+    note_use        gets the ids that callers learn or name; their inodes are not forgotten for a while
     """
 
     root_mount: MountInfo
@@ -69,6 +70,7 @@ class OpSettings(Struct):
     mounts_in_read_only: bool = False
     use_of_server_rights: Callable[[str, Mapping[str, str]], str] = lambda uri, options: ""
     pins: PinLedger = field(default_factory=PinLedger)
+    note_use: Callable[[int], None] = lambda inode_id: None
     _rooted: tuple[MountTable | None, MountTable] = (None, MountTable())
 
     def __post_init__(self) -> None:
@@ -147,6 +149,13 @@ class OpContext(ReadContext, kw_only=True):
     effects: list[Effect]
     ids: IdAllocator
     random_id: Callable[[], int]
+
+    def emit_from_storage(self, entry: UpdateInodeEntry) -> None:
+        """Emit an update whose values are the under storage's, and so are no reason to keep the inode."""
+        repeats_storage = loaded.repeats_storage(self.tx, entry.id)
+        self.emit(entry)
+        if repeats_storage:
+            self.emit(LoadedEntry(entry.id))
 
     def remember(self, operation_id: OperationId | None, inode_id: int) -> None:
         """Record the id of an operation whose entries have no field for it, with an existing inode.

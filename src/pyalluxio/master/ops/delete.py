@@ -57,6 +57,7 @@ from pyalluxio.master.state.effects import DeleteGivenUp
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import BLOCKS, MOUNTS, PUBLICATIONS, SYNC_POINTS
 
 PLAN_INODES = 128  # at most 5 ms of work, with a permission check for each
@@ -262,7 +263,8 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
     if request.alluxio_only and not inode.completed:
         return None  # a complete file may have been persisted meanwhile, which its writer cannot know
     planned = DeletePlan(request.path, _keeps_parent(request, inode, top.inodes[-2]))
-    listed = None if request.unchecked and may_skip_listing(context) else UfsOutcome(planned.mount_points)
+    is_unchecked = request.unchecked and (request.recursive or not has_forgotten(inode))  # it may only look empty
+    listed = None if is_unchecked and may_skip_listing(context) else UfsOutcome(planned.mount_points)
     _add_node(context, planned, request.path, inode, listed)
     walk = TreeWalk(inode, request.path)
     while not walk.is_done:
@@ -356,7 +358,11 @@ def run(context: OpContext, request: DeleteRequest, outcome: UfsOutcome = NO_UFS
     if deletion.failure_count:
         text = deletion.describe_failures()
         raise refusal_in(text) or FailedPrecondition(text)
-    if request.alluxio_only and request.sync_parent_next_time is not None:
+    if (
+        request.alluxio_only
+        and request.sync_parent_next_time is not None
+        and not has_forgotten(inode_of(context.tx, top.parent_id))
+    ):
         context.emit(UpdateInodeDirectoryEntry(top.parent_id, direct_children_loaded=not request.sync_parent_next_time))
 
 

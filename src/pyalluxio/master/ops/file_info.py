@@ -15,7 +15,7 @@ from pyalluxio.master.ops.context import BlockLocation, ReadContext
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.mount_table import is_local
-from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.master.state.tx import BLOCKS, LOADED
 
 
 class BlockStatus(Struct):
@@ -66,6 +66,7 @@ class FileInfo(Struct):
     replication_max: int
     xattr: dict[str, bytes] | None
     medium_types: tuple[str, ...]
+    is_loaded: bool = False
 
     @property
     def persisted(self) -> bool:
@@ -83,6 +84,8 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
 
     Raises:  SafeMode: the locations of its blocks are not known yet.
     """
+    context.settings.note_use(inode.id)
+    is_loaded = context.tx.get(LOADED, inode.id) is not None
     if exclude_mount_info:
         ufs_path, mount_id = "", 0
     else:
@@ -119,6 +122,7 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
             0,
             limits.shown(inode.xattr),
             inode.medium_types,
+            is_loaded,
         )
     blocks: list[BlockStatus] = []
     in_alluxio = in_memory = 100
@@ -159,6 +163,7 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
         inode.replication_max,
         limits.shown(inode.xattr),
         inode.medium_types,
+        is_loaded,
     )
 
 

@@ -7,7 +7,7 @@ that create inodes for them. An existing name is not changed: comparing it is th
 from __future__ import annotations
 
 import re
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from urllib.parse import unquote
 
 from msgspec import Struct, field
@@ -21,6 +21,7 @@ from pyalluxio.journal.entries import (
     BlockInfoEntry,
     InodeDirectoryEntry,
     InodeFileEntry,
+    LoadedEntry,
     TtlAction,
     UpdateInodeEntry,
 )
@@ -30,8 +31,9 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
-from pyalluxio.master.ops.stored_permissions import loaded_acl, shared_mode
+from pyalluxio.master.ops.stored_permissions import loaded_acl, recorded_acl, shared_mode
 from pyalluxio.master.state import acl as acls
+from pyalluxio.master.state import features, loaded
 from pyalluxio.master.state.inode import NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -176,6 +178,13 @@ def directories_to_load(context: ReadContext, path: str, *, always: bool) -> Gen
 
     always  none counts as loaded, so these are the directories in the path itself
     """
+    return topmost_directories(context, path, lambda inode: always or not inode.direct_children_loaded)
+
+
+def topmost_directories(
+    context: ReadContext, path: str, matches: Callable[[Inode], bool]
+) -> Generator[None, ReadContext, list[str]]:
+    """Return the topmost directories below a path that match; it yields between steps."""
     top, budget = inode_at(context.tx, path), StepBudget(SEARCHED_AT_ONCE)
     found: list[str] = []
     waiting = [] if top is None else [(top.id, path, "")]  # directories, and the names to continue with
@@ -185,7 +194,7 @@ def directories_to_load(context: ReadContext, path: str, *, always: bool) -> Gen
             context = yield
         for name, child_id in budget.take(children(context.tx, directory_id, first)):
             if sequence_number(child_id) != SEQUENCE_MAX:  # only ids of files end with it
-                if always or not inode_of(context.tx, child_id).direct_children_loaded:
+                if matches(inode_of(context.tx, child_id)):
                     found.append(paths.join(directory, name))
                 else:
                     waiting.append((child_id, paths.join(directory, name), ""))
@@ -219,7 +228,11 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
     """Create and return the inode of a path that only exists in the under storage."""
     mount = context.mounts.mount_of(path)
     # A name that an earlier listing has lacked is new. Python's imports, for one, list again only if this time changes.
-    if parent.direct_children_loaded and inode_of(context.tx, parent.id).last_modified_ms < context.now_ms:
+    parent_ms = inode_of(context.tx, parent.id).last_modified_ms
+    is_new = parent.direct_children_loaded or (
+        loaded.has_forgotten(parent) and (status.last_modified_ms or 0) > parent_ms
+    )
+    if is_new and parent_ms < context.now_ms:
         context.emit(UpdateInodeEntry(id=parent.id, last_modification_time_ms=context.now_ms))
     if status.is_directory:
         inode_id = _add_directory(context, parent, path, status, mount, options)
@@ -227,7 +240,25 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
         inode_id = _add_file(context, parent, path, status, mount, options)
         if parent.pinned and context.pins.is_on:
             pin_quotas.keep_if_allowed(context, path, inode_id, pin_quotas.pinner_below(context, parent))
+    # Without a hash, a reader could not tell whether a file that is loaded again is the one that it has opened.
+    if (status.is_directory or status.content_hash) and features.is_on(context.tx, features.Feature.FORGETTING):
+        context.emit(LoadedEntry(inode_id))
     return inode_of(context.tx, inode_id)
+
+
+def would_keep_permissions(
+    context: ReadContext, parent: Inode, inode: Inode, mount: MountInfo, *, is_object: bool
+) -> bool:
+    """Return whether loading a path again would give it the same ACLs; its folder or mount may have changed."""
+    if (stored := recorded_acl(inode, mount)) is None:
+        return False
+    status = FoundStatus(
+        inode.name, inode.is_directory, 0, stored.owner, stored.group, stored.mode, is_object=is_object
+    )
+    acl, default_acl = _acl_of(context, parent, status, mount, is_directory=inode.is_directory)
+    if inode.is_directory:
+        default_acl = acls.default_from_entry(acls.default_to_entry(default_acl, status.owner, status.group))
+    return acl == inode.acl and (not inode.is_directory or default_acl == inode.default_acl)
 
 
 def _acl_of(

@@ -65,9 +65,9 @@ def record(context: OpContext, before: Inode, xattr: Mapping[str, bytes]) -> Non
     if inode is not None and _own(inode) == _own(before):
         changed = {name: value for name, value in xattr.items() if (inode.xattr or {}).get(name, b"") != value}
         if changed:
-            context.emit(
-                UpdateInodeEntry(id=inode.id, xattr=changed, xattr_update_strategy=XAttrStrategy.UNION_REPLACE)
-            )
+            state = xattr.get(AS_OF, b"")
+            emit = context.emit_from_storage if state.isdigit() or state == OUTDATED else context.emit
+            emit(UpdateInodeEntry(id=inode.id, xattr=changed, xattr_update_strategy=XAttrStrategy.UNION_REPLACE))
 
 
 def _own(inode: Inode) -> tuple[dict[str, bytes], bytes]:

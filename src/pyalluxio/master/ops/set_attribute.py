@@ -42,6 +42,7 @@ from pyalluxio.master.state.acl import WRITE
 from pyalluxio.master.state.apply import merged_xattr
 from pyalluxio.master.state.inode import NO_REPLICATION_MAX, NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
+from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.path import STICKY, STICKY_XATTR
 from pyalluxio.ufs import fingerprint as fingerprints
@@ -404,7 +405,7 @@ def _change(
             refused.append((context.mounts.resolve(path).ufs_path, result))
             return
         fingerprint = _fingerprint(inode, result)
-    loaded = request.direct_children_loaded
+    loaded = None if has_forgotten(inode) else request.direct_children_loaded
     if everything and inode.is_directory and loaded is not None and loaded != inode.direct_children_loaded:
         context.emit(UpdateInodeDirectoryEntry(id=inode.id, direct_children_loaded=loaded))
     if request.pinned is not None:

@@ -52,8 +52,7 @@ def are_stricter(inode: Inode, parent: Inode, mount: MountInfo, user: str) -> bo
     """Return whether a path may permit more, or belong to `user`, once it is dropped and loaded again."""
     if inode.persistence_state == NOT_PERSISTED and not older_version.is_stored(inode):
         return False  # nothing comes back
-    recorded = _recorded(inode)
-    stored = None if recorded is None else _acl_in(recorded, inode, mount)
+    stored = recorded_acl(inode, mount)
     if stored is None or inode.is_sticky:
         return True
     own = inode.acl
@@ -66,6 +65,12 @@ def are_stricter(inode: Inode, parent: Inode, mount: MountInfo, user: str) -> bo
         or (inode.is_directory and default != inode.default_acl)
         or loaded.owner == user != own.owner
     )
+
+
+def recorded_acl(inode: Inode, mount: MountInfo) -> Acl | None:
+    """Return the owner, group and mode that the storage has last reported for an inode; None if they are unknown."""
+    recorded = _recorded(inode)
+    return None if recorded is None else _acl_in(recorded, inode, mount)
 
 
 def _recorded(inode: Inode) -> Fingerprint | None:

@@ -134,7 +134,7 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
     if (owner, group, mode, text) == (acl.owner, acl.group, acl.mode, inode.ufs_fingerprint):
         # Otherwise every sync would update a directory that is stored but does not count as persisted.
         return
-    context.emit(UpdateInodeEntry(id=inode.id, owner=owner, group=group, mode=mode, ufs_fingerprint=text))
+    context.emit_from_storage(UpdateInodeEntry(id=inode.id, owner=owner, group=group, mode=mode, ufs_fingerprint=text))
 
 
 def delete(context: OpContext, path: str) -> Chunks[Forgotten]:

@@ -29,6 +29,9 @@ class QuotaService:
 
     async def set_quota(self, request: pb.SetQuotaRequest, call: Call) -> pb.QuotaReport:
         holder, values = _holder(request.quota.holder), _values(request.quota)
+        if holder.kind is Kind.FOLDER:
+            self._master.check_superuser(call.user)
+            await self._master.bring_back(holder.name)
         await self._master.write(call.user, lambda context: quotas.change(context, holder, values))
         return await self._report()
 

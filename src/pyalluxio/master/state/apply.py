@@ -5,6 +5,7 @@ Rule 1: it uses no clock, random numbers, configuration or under storage. The sa
 Rule 2: it only changes its transaction; everything that must happen elsewhere is returned as effects.
 Rule 3: an entry that does not fit the state is a bug or a damaged journal: it raises `InvariantViolated`, and the
         process stops.
+Rule 4: inodes are written by `loaded.put` only.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pyalluxio.errors import AlluxioError, InvariantViolated
 from pyalluxio.ids import NO_PARENT_ID, ROOT_INODE_ID, block_id, container_id
 from pyalluxio.journal import entries as e
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state import features, indexes, intents, operation_ids
+from pyalluxio.master.state import features, indexes, intents, loaded, operation_ids
 from pyalluxio.master.state.effects import (
     BlockRecorded,
     Effect,
@@ -48,6 +49,7 @@ from pyalluxio.master.state.tx import (
     JOBS,
     LEASES,
     LOAD_JOBS,
+    LOADED,
     MOUNTS,
     NEXT_SEQUENCE,
     OF_INODES,
@@ -155,7 +157,7 @@ def _inode_directory(tx: Tx, entry: e.InodeDirectoryEntry, effects: list[Effect]
         for key in [key for key, _ in tx.scan(table)]:
             tx.delete(table, key)
     inode.parent_id = NO_PARENT_ID
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
     tx.put(COUNTERS, INODE_COUNT, 1)
     indexes.add(tx, inode, effects)
     effects.append(PinsCleared())
@@ -168,17 +170,37 @@ def _add(tx: Tx, inode: Inode, effects: list[Effect]) -> None:
     edge = (inode.parent_id, inode.name)
     if tx.get(EDGES, edge) is not None or tx.get(INODES, inode.id) is not None:
         raise InvariantViolated(f'Inode {inode.id} "{inode.name}" already exists below {inode.parent_id}.')
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
     tx.put(EDGES, edge, inode.id)
     parent = parent.copy()
     parent.child_count += 1
-    tx.put(INODES, parent.id, parent)
+    loaded.put(tx, parent)
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) + 1)
     indexes.add(tx, inode, effects)
 
 
 def _delete_file(tx: Tx, entry: e.DeleteFileEntry, effects: list[Effect]) -> None:
+    parent = _remove(tx, inode_of(tx, entry.id), effects)
+    _touch(parent, entry.op_time_ms)
+    loaded.put(tx, parent)
+
+
+def _loaded(tx: Tx, entry: e.LoadedEntry, effects: list[Effect]) -> None:
     inode = inode_of(tx, entry.id)
+    loaded.mark(tx, inode, inode_of(tx, inode.parent_id))
+
+
+def _forget(tx: Tx, entry: e.ForgetEntry, effects: list[Effect]) -> None:
+    inode = inode_of(tx, entry.id)
+    if not loaded.repeats_storage(tx, inode.id):
+        raise InvariantViolated(f'Inode {inode.id} "{inode.name}" cannot be forgotten: it has more than its storage.')
+    loaded.put(tx, loaded.with_forgotten(_remove(tx, inode, effects)))
+    for block in inode.block_ids:
+        _delete_block(tx, e.DeleteBlockEntry(block), effects)
+
+
+def _remove(tx: Tx, inode: Inode, effects: list[Effect]) -> Inode:
+    """Delete an inode, and return its changed parent, which the caller writes."""
     if inode.id == ROOT_INODE_ID or inode.child_count:
         raise InvariantViolated(f'Inode {inode.id} "{inode.name}" cannot be deleted: it is the root or has children.')
     tx.delete(INODES, inode.id)
@@ -186,10 +208,10 @@ def _delete_file(tx: Tx, entry: e.DeleteFileEntry, effects: list[Effect]) -> Non
         raise InvariantViolated(f'Inode {inode.id} "{inode.name}" has no edge below {inode.parent_id}.')
     parent = inode_of(tx, inode.parent_id).copy()
     parent.child_count -= 1
-    _touch(parent, entry.op_time_ms)
-    tx.put(INODES, parent.id, parent)
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) - 1)
+    tx.delete(LOADED, inode.id)
     indexes.remove(tx, inode, effects)
+    return parent
 
 
 def _rename(tx: Tx, entry: e.RenameEntry, effects: list[Effect]) -> None:
@@ -207,15 +229,15 @@ def _rename(tx: Tx, entry: e.RenameEntry, effects: list[Effect]) -> None:
     old_parent = inode_of(tx, inode.parent_id).copy()
     old_parent.child_count -= 1
     _touch(old_parent, entry.op_time_ms)
-    tx.put(INODES, old_parent.id, old_parent)
+    loaded.put(tx, old_parent)
     new_parent = inode_of(tx, new_parent_id).copy()
     new_parent.child_count += 1
     _touch(new_parent, entry.op_time_ms)
-    tx.put(INODES, new_parent.id, new_parent)
+    loaded.put(tx, new_parent)
     effects.append(Moved(inode.id, inode.parent_id, inode.name))
     inode = inode.copy()
     inode.parent_id, inode.name = new_parent_id, new_name
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
     tx.put(EDGES, (new_parent_id, new_name), inode.id)
 
 
@@ -268,7 +290,7 @@ def _update_inode(tx: Tx, entry: e.UpdateInodeEntry, effects: list[Effect]) -> N
         entry.name is not None and entry.name != inode.name
     ):
         raise InvariantViolated(f"Inode {entry.id} cannot be moved by an update, only by a rename.")
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
     indexes.update(tx, before, inode, effects)
 
 
@@ -296,7 +318,7 @@ def _update_inode_file(tx: Tx, entry: e.UpdateInodeFileEntry, effects: list[Effe
         inode.persist_job_id = entry.persist_job_id
     if entry.temp_ufs_path is not None:
         indexes.set_temp_ufs_path(tx, inode, entry.temp_ufs_path)
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
 
 
 def _update_inode_directory(tx: Tx, entry: e.UpdateInodeDirectoryEntry, effects: list[Effect]) -> None:
@@ -310,7 +332,7 @@ def _update_inode_directory(tx: Tx, entry: e.UpdateInodeDirectoryEntry, effects:
         inode.direct_children_loaded = entry.direct_children_loaded
     if entry.default_acl is not None:
         inode.default_acl = acls.default_from_entry(entry.default_acl)
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
 
 
 def _set_acl(tx: Tx, entry: e.SetAclEntry, effects: list[Effect]) -> None:
@@ -318,13 +340,13 @@ def _set_acl(tx: Tx, entry: e.SetAclEntry, effects: list[Effect]) -> None:
     if not inode.is_directory and any(item.is_default for item in entry.entries):
         raise InvariantViolated(f"Inode {entry.id} is a file and cannot have a default ACL.")
     inode.acl, inode.default_acl = acls.changed(inode.acl, inode.default_acl, entry.action, entry.entries)
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
 
 
 def _new_block(tx: Tx, entry: e.NewBlockEntry, effects: list[Effect]) -> None:
     inode = _file(tx, entry.id).copy()
     inode.block_ids = (*inode.block_ids, block_id(container_id(inode.id), len(inode.block_ids)))
-    tx.put(INODES, inode.id, inode)
+    loaded.put(tx, inode)
 
 
 def merged_xattr(
@@ -581,6 +603,8 @@ _HANDLERS: dict[type, Callable[[Tx, Any, list[Effect]], None]] = {
     e.UpdateInodeFileEntry: _update_inode_file,
     e.UpdateInodeDirectoryEntry: _update_inode_directory,
     e.DeleteFileEntry: _delete_file,
+    e.LoadedEntry: _loaded,
+    e.ForgetEntry: _forget,
     e.RenameEntry: _rename,
     e.SetAclEntry: _set_acl,
     e.AddMountPointEntry: _add_mount_point,

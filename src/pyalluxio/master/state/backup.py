@@ -4,7 +4,7 @@ The order is that of 2.9.6: ids and blocks, the tree with each directory before 
 cluster's own data. As in 2.9.6, it does not include the mount point of the root, which the configuration has, nor the
 ids of completed operations. Unfinished changes in an under storage are left out, too: by the time of a restore no
 master could complete them. Official masters must be able to read it: of the jobs of users, only loads are included, as
-entries of 2.9 without progress.
+entries of 2.9 without progress, and it does not say which inodes may be forgotten.
 """
 
 from __future__ import annotations

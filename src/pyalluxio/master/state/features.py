@@ -44,6 +44,7 @@ class Feature(Enum):
     CREDENTIALS = (3, "tokens, and revoked certificates")
     # An older leader could not read such an intent.
     PERMISSION_OPTIONS = (4, "an interrupted call keeps the ACL of a replaced file, and its sticky bit and umask")
+    FORGETTING = (4, "inodes that only repeat their under storage are marked, and dropped above a budget")
     PUBLICATIONS = (4, "writes to an under storage are journaled until their outcome is settled")
     # An older leader would change files without recalling them.
     LEASES = (4, "workers answer for paths under leases")

@@ -43,6 +43,7 @@ PUBLISHING: Table[int, bool] = Table("publishing")  # file ids with a temporary 
 PUBLICATIONS: Table[tuple[int, int], PublicationEntry] = Table("publications")  # open ones, by file id and number
 INTENTS: Table[tuple[int, int], bool] = Table("intents")  # (inode id, number): begun and not ended
 REPLICATION_LIMITED: Table[int, bool] = Table("replication_limited")
+LOADED: Table[int, bool] = Table("loaded")  # id of a loaded inode -> whether it still only repeats the storage
 OPERATIONS: Table[tuple[int, int], int] = Table("operations")  # operation id -> its slot in the ring
 OPERATION_RING: Table[int, tuple[int, int]] = Table("operation_ring")  # slot -> operation id
 PATH_PROPERTIES: Table[str, dict[str, str]] = Table("path_properties")
@@ -71,6 +72,7 @@ TABLES: tuple[Table[Any, Any], ...] = (
     PUBLISHING,
     INTENTS,
     REPLICATION_LIMITED,
+    LOADED,
     OPERATIONS,
     OPERATION_RING,
     PATH_PROPERTIES,
@@ -97,6 +99,7 @@ OF_INODES: tuple[Table[Any, Any], ...] = (
     PUBLISHING,
     INTENTS,
     REPLICATION_LIMITED,
+    LOADED,
 )
 
 # Keys of COUNTERS and TEXTS.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.ids import NO_PARENT_ID, ROOT_INODE_ID, container_id
+from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.journal.entries import TO_BE_PERSISTED as STATE_TO_BE_PERSISTED
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.inode import NO_REPLICATION_MAX, Inode
@@ -15,6 +16,7 @@ from pyalluxio.master.state.tx import (
     INODE_COUNT,
     INODES,
     INTENTS,
+    LOADED,
     OPERATION_RING,
     OPERATIONS,
     PINNED,
@@ -67,6 +69,10 @@ def validate(tx: ReadTx) -> None:
         _check(intents.key_of(number) in (begun or ()), f"inode {inode_id} lacks its intent {number:x}")
     limited = {inode.id for inode in files if inode.replication_max != NO_REPLICATION_MAX}
     _check({key for key, _ in tx.scan(REPLICATION_LIMITED)} >= limited, "the replication-limited table is wrong")
+    for inode_id, repeats_storage in tx.scan(LOADED):
+        _check(inode_id in inodes, f"the loaded inode {inode_id} is missing")
+        is_stored = inodes[inode_id].persistence_state == PERSISTED
+        _check(is_stored or not repeats_storage, f"inode {inode_id} may be forgotten, and is not persisted")
     ring = {key: slot for slot, key in tx.scan(OPERATION_RING)}
     _check(dict(tx.scan(OPERATIONS)) == ring, "the operation ids and their ring disagree")
 

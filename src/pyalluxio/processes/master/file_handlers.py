@@ -11,6 +11,7 @@ from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.files.lease_service import LeaseService
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
+from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
 from pyalluxio.master.rpc.security.audited_calls import ADMINISTRATION, IN_SECURE_MODE, Audited
 from pyalluxio.master.rpc.security.audited_refusals import Refusals
 from pyalluxio.master.rpc.security.grant_service import GrantService
@@ -32,7 +33,7 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
     service = FileSystemMasterClientService(
         master.file_system, master.metadata, infos, master.loads, master.jobs, master.are_readable, master.publications
     )
-    handlers = handlers_of(file_service.SERVICE, service)
+    handlers = with_paths_in_use(handlers_of(file_service.SERVICE, service), master.metadata.in_use)
     if master.file_system.settings.is_secure:
         handlers = only_reachable(handlers, master.file_system)
         service.grants = GrantService(master.file_system, master.block_master.holds)

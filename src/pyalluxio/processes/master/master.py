@@ -286,7 +286,9 @@ class MasterProcess:
             web.start()
             seen = LeaderSeen(metastore)
             master.takeovers.begin(seen.last_ms())
-            master.look_after(state.store.keep_reserve(node.state_full).run(), "reserve of the metastore")
+            reserve = state.store.keep_reserve(node.state_full)
+            master.forgetting.free_bytes = lambda: reserve.free_bytes
+            master.look_after(reserve.run(), "reserve of the metastore")
             node.start(
                 asyncio.get_running_loop(),
                 master.pipeline.on_committed,

@@ -205,6 +205,7 @@ def own_counters(master: Master) -> dict[str, float]:
         "Master.LeaseExpiries": master.recalls.counts.expiries,
         "Master.LeaseRecalls": master.recalls.counts.recalls,
         "Master.LeasedStatuses": master.recalls.counts.statuses,
+        "Master.PathsForgotten": master.forgetting.forgotten_count,
         "Master.FilesReverted": master.file_system.reverted_count,
         "Master.JobLoadBlockCount": loads.block_count,
         "Master.JobLoadBlockFail": loads.refusal_count,
@@ -231,7 +232,7 @@ def clear_counters(master: Master) -> None:
     master.metrics.clear(master.clock.now_ms())
     master.call_times.clear()
     master.persistence.persisted_count = master.persistence.failure_count = 0
-    master.file_system.reverted_count = 0
+    master.file_system.reverted_count = master.forgetting.forgotten_count = 0
     master.loads.clear_totals()
     master.recalls.counts = LeaseCounts()
     master.metadata.sync_counts = SyncCounts()

@@ -669,7 +669,7 @@ class FileBlockInfo(_message.Message):
     def __init__(self, blockInfo: _Optional[_Union[_common_pb2.BlockInfo, _Mapping]] = ..., offset: _Optional[int] = ..., ufsLocations: _Optional[_Iterable[_Union[_common_pb2.WorkerNetAddress, _Mapping]]] = ..., ufsStringLocations: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FileInfo(_message.Message):
-    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant")
+    __slots__ = ("fileId", "name", "path", "ufsPath", "length", "blockSizeBytes", "creationTimeMs", "completed", "folder", "pinned", "cacheable", "persisted", "blockIds", "lastModificationTimeMs", "ttl", "owner", "group", "mode", "persistenceState", "mountPoint", "fileBlockInfos", "ttlAction", "mountId", "inAlluxioPercentage", "inMemoryPercentage", "ufsFingerprint", "acl", "defaultAcl", "replicationMax", "replicationMin", "lastAccessTimeMs", "xattr", "mediumType", "isVolatile", "grant", "isLoaded")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -712,6 +712,7 @@ class FileInfo(_message.Message):
     MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
     ISVOLATILE_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
+    ISLOADED_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     name: str
     path: str
@@ -747,7 +748,8 @@ class FileInfo(_message.Message):
     mediumType: _containers.RepeatedScalarFieldContainer[str]
     isVolatile: bool
     grant: bytes
-    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ...) -> None: ...
+    isLoaded: bool
+    def __init__(self, fileId: _Optional[int] = ..., name: _Optional[str] = ..., path: _Optional[str] = ..., ufsPath: _Optional[str] = ..., length: _Optional[int] = ..., blockSizeBytes: _Optional[int] = ..., creationTimeMs: _Optional[int] = ..., completed: _Optional[bool] = ..., folder: _Optional[bool] = ..., pinned: _Optional[bool] = ..., cacheable: _Optional[bool] = ..., persisted: _Optional[bool] = ..., blockIds: _Optional[_Iterable[int]] = ..., lastModificationTimeMs: _Optional[int] = ..., ttl: _Optional[int] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., persistenceState: _Optional[str] = ..., mountPoint: _Optional[bool] = ..., fileBlockInfos: _Optional[_Iterable[_Union[FileBlockInfo, _Mapping]]] = ..., ttlAction: _Optional[_Union[_common_pb2.TtlAction, str]] = ..., mountId: _Optional[int] = ..., inAlluxioPercentage: _Optional[int] = ..., inMemoryPercentage: _Optional[int] = ..., ufsFingerprint: _Optional[str] = ..., acl: _Optional[_Union[PAcl, _Mapping]] = ..., defaultAcl: _Optional[_Union[PAcl, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., lastAccessTimeMs: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., mediumType: _Optional[_Iterable[str]] = ..., isVolatile: _Optional[bool] = ..., grant: _Optional[bytes] = ..., isLoaded: _Optional[bool] = ...) -> None: ...
 
 class GetFilePathPResponse(_message.Message):
     __slots__ = ("path",)

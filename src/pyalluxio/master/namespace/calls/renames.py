@@ -33,6 +33,8 @@ async def rename(
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
     if master.settings.is_secure and _may_be_directory(master, request.path):
         await metadata.load_before_claim(request.new_path)
+    if request.s3_overwrite:
+        await metadata.bring_back(request.new_path, Descendants.ALL)
     if request.replaces_file or request.s3_overwrite:
         await replaced_permissions.load_if_sticky(master, metadata, user, request.new_path)
     if master.settings.is_secure and not master.is_done(request.operation_id):

@@ -12,6 +12,7 @@ from collections import OrderedDict
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.loaded import has_forgotten
 
 
 class KnownNames:
@@ -31,6 +32,8 @@ class KnownNames:
         if self._dropped and not found.is_complete and found.path_of(len(found.inodes)) in self._dropped:
             return False
         for directory in reversed(found.inodes):
+            if has_forgotten(directory):
+                break
             if directory.direct_children_loaded or directory.id in self._began_empty:
                 return True
             # One that is not persisted was not among the stored names of its parent. This survives a fail-over.

@@ -113,6 +113,7 @@ class SyncTimes:
         self._spans: OrderedDict[tuple[str, bool], list[Span]] = OrderedDict()
         self._span_count = 0
         self._invalid = _Marks(self._capacity)
+        self._forgotten = _Marks(self._capacity)
         self._stale = _Marks(self._capacity)
 
     def stamp(self, now_s: float) -> float:
@@ -159,6 +160,10 @@ class SyncTimes:
         self._invalid.add(path, self.stamp(now_s))
         self.on_invalid(path)
 
+    def forgot_in(self, directory: str, now_s: float) -> None:
+        """Record that inodes of a directory were forgotten. The evidence about those that remain is still valid."""
+        self._forgotten.add(paths.join(directory, "?"), self.stamp(now_s))  # one mark stands for all; no name has a "?"
+
     def changed(self, path: str, top: str, asked_s: float) -> None:
         """Record that a request found a path changed, which proves older listings of it wrong.
 
@@ -179,8 +184,14 @@ class SyncTimes:
         """Return whether `declare_stale` has ever concerned a path or its `descendants`."""
         return self._stale.latest_s(path, descendants) != NEVER_S
 
-    def since_s(self, path: str, descendants: Descendants, oldest_s: float) -> float:
-        """Return the time after which evidence must date: `oldest_s`, or when the evidence was last invalidated."""
+    def since_s(self, path: str, descendants: Descendants, oldest_s: float, *, is_missing: bool = False) -> float:
+        """Return the time after which evidence must date: `oldest_s`, or when the evidence was last invalidated.
+
+        is_missing  the path has no inode, and its parent has one
+        """
+        if (descendants or is_missing) and (marks := self._forgotten).newest_s > oldest_s:
+            listing = (paths.parent(path), Descendants.ONE) if is_missing else (path, descendants)
+            oldest_s = max(oldest_s, marks.latest_s(*listing), marks.dropped_s)
         for marks in (self._invalid, self._stale):
             if marks.newest_s > oldest_s:
                 oldest_s = max(oldest_s, marks.latest_s(path, descendants), marks.dropped_s)

@@ -242,7 +242,8 @@ class Revalidation:
 
     def _status_since_s(self, subject: _Subject, path: str, ages: Ages, now_s: float) -> float:
         age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s
-        return self._times.since_s(path, Descendants.NONE, now_s - age_s)
+        since_s = self._times.since_s(path, Descendants.NONE, now_s - age_s)
+        return self._times.since_s(subject.path, Descendants.NONE, since_s, is_missing=subject.inode is None)
 
     def _listing_since_s(
         self, path: str, directory: Inode, after: str, ages: Ages, now_s: float, *, recursive: bool

@@ -21,7 +21,8 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.freshness.path_times import AbsentPaths
+from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.freshness.paths_in_use import PathsInUse
 from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted, found_status
@@ -79,6 +80,7 @@ class TreeSync:
         self._options_of = options_of
         self._compare_path = compare_path
         self._report_conflict = report_conflict
+        self.in_use = PathsInUse()
         self._applying_count = 0
 
     async def until_visible(self) -> None:
@@ -148,6 +150,12 @@ class TreeSync:
         self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None, *, pauses: bool = False
     ) -> Place | None:
         """Compare a directory from a place on; return where it stopped at `end_s` or paused, None at the end."""
+        async with self.in_use.using(area.path, Descendants.ALL if area.recursive else Descendants.ONE):
+            return await self._compare_pages(area, place, wanted, tally, end_s, pauses=pauses)
+
+    async def _compare_pages(
+        self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None, *, pauses: bool
+    ) -> Place | None:
         with self._master.view() as context:
             inode = inode_at(context.tx, area.path)
             if inode is None or not inode.is_directory:

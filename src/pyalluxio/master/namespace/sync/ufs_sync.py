@@ -40,7 +40,8 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import NO_TTL
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
@@ -105,9 +106,11 @@ class Metadata:
         self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
         trees = TreeSync(master, self.absent, self.times, self._options, self._compare_path, self._report_conflict)
         self._trees = trees
+        self.in_use = trees.in_use
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
         self.first_reads = FirstReads(master, trees, owner_of)
         master.dropped = self.forget
+        master.bring_back = self.bring_back
         master.current_names.is_young = self.revalidation.is_young
 
     def reset(self) -> None:
@@ -408,6 +411,49 @@ class Metadata:
             ufs_path, mount = context.mounts.resolve(path)
         return await self._list(mount.mount_id, ufs_path) or ()
 
+    # --- forgotten inodes ------------------------------------------------------------------------------------------
+
+    def forgot(self, forgotten: Sequence[str]) -> None:
+        """Note that the inodes of stored paths were dropped."""
+        for path in forgotten:
+            self.absent.forget(path)
+        for directory in dict.fromkeys(map(paths.parent, forgotten)):
+            self.times.forgot_in(directory, self._master.clock.monotonic_s())
+
+    def may_be_forgotten(self, path: str) -> bool:
+        """Return whether a path has no inode, and may have had one."""
+        with suppress(InvalidPath), self._master.view() as context:
+            found = lookup(context.tx, path)
+            return not found.is_complete and has_forgotten(found.deepest) and not self.is_known_absent(path)
+        return False
+
+    async def bring_back(self, path: str, descendants: Descendants = Descendants.NONE) -> None:
+        """Load what may have been forgotten of a path and its `descendants`, for a call that only looks at inodes.
+
+        Otherwise it would deny that a file exists, or a recursive chmod would leave some files out.
+
+        Raises:   StorageFailed, after a wait.
+        """
+        await self.first_reads.until_committed(path)
+        if self.may_be_forgotten(path):
+            with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
+                await self.load_missing(path, Wanted(), even_if_absent=False)
+        await self._bring_back_below(path, descendants)
+
+    async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
+        if not descendants:
+            return
+        with self._master.view() as context:
+            top = inode_at(context.tx, path)
+        if top is None or not top.is_directory:
+            return
+        directories, recursive = [path] * has_forgotten(top), descendants is Descendants.ALL
+        if recursive and not directories:
+            search = partial(load_metadata.topmost_directories, path=path, matches=has_forgotten)
+            directories = await self._master.read_in_parts(None, search)
+        for directory in directories:
+            await self.load_children(directory, Wanted(), recursive=recursive, always=False)
+
     # --- comparing -------------------------------------------------------------------------------------------------
 
     def is_sync_due(self, path: str, wanted: Wanted, descendants: Descendants) -> bool:
@@ -650,6 +696,12 @@ class Metadata:
             return await self.sync(path, wanted, descendants)
         if ages.is_interval:
             is_answered = None
+            if self.may_be_forgotten(path):
+                try:
+                    await self.load_path(path, wanted, even_if_absent=False)
+                except AlluxioError as error:
+                    self._bear(error, path, wanted, Descendants.NONE)
+                    is_answered = False
         elif is_due:
             try:
                 await self.revalidation.ensure(path, wanted, needed)
@@ -683,6 +735,8 @@ class Metadata:
         if await self._access(path, wanted, descendants, lists=lists) is False:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
+        if lists:
+            await self._bring_back_below(path, descendants)
 
     async def access_page(self, path: str, after: str, wanted: Wanted, *, recursive: bool) -> str | None:
         """Compare the listing of a directory from behind a position as far as that is due, for about one page.

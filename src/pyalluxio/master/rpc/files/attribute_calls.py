@@ -21,6 +21,8 @@ from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
+from pyalluxio.master.state.inode import NO_TTL
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.attributes import OF_OBJECT
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -40,6 +42,7 @@ class AttributeCalls:
         if options.HasField("writtenFileId"):
             return await self._renew(path, options.writtenFileId, call)
         if options.countsAsSynced:
+            await self._metadata.bring_back(path, Descendants.ALL)
             return self._skip_sync(path, call)
         wanted = self._set_attribute_request(path, options, call)
         if self._master.is_done(wanted.operation_id):
@@ -52,6 +55,8 @@ class AttributeCalls:
                 loads_tree = needs_whole_tree(context, wanted)
             if loads_tree:
                 await self._metadata.load_children(path, Wanted(), recursive=True, always=True)
+        if reach := self._further_reach(wanted):
+            await self._metadata.bring_back(path, reach)
         if not wanted.xattr.keys().isdisjoint(OF_OBJECT) and not wanted.recursive:
             wanted = await self._objects.before_change(call.user, wanted)
         try:
@@ -61,6 +66,17 @@ class AttributeCalls:
             await self._metadata.resync(wanted.path, Descendants.ALL if wanted.recursive else Descendants.NONE)
             await self._master.change(call.user, wanted)
         return messages.SetAttributePResponse()
+
+    def _further_reach(self, request: SetAttributeRequest) -> Descendants:
+        """Return how far below a folder its change matters to forgotten paths, even if it is not recursive."""
+        if request.replicates or (request.ttl_ms != NO_TTL and request.ttl_action is TtlAction.DELETE):
+            return Descendants.ALL
+        if request.owner and self._master.settings.is_secure:  # the owner decides which files get the default ACL
+            with self._master.view() as context:
+                inode = inode_at(context.tx, request.path)
+            if inode is not None and inode.default_acl is not None:
+                return Descendants.ONE
+        return Descendants.NONE
 
     async def _renew(self, path: str, file_id: int, call: Call) -> Any:
         await self._master.write(call.user, lambda context: live_writers.renew(context, path, file_id), (path,))
@@ -122,6 +138,8 @@ class AttributeCalls:
             requests.metadata_wanted(request.options.commonOptions),
             Descendants.ALL if wanted.recursive else Descendants.NONE,
         )
+        if wanted.action is SetAclAction.REMOVE_DEFAULT or any(entry.is_default for entry in wanted.entries):
+            await self._metadata.bring_back(path, Descendants.ONE)  # later they would get the new default ACL
         await self._master.change(call.user, wanted)
         return messages.SetAclPResponse()
 
@@ -129,7 +147,7 @@ class AttributeCalls:
         path, options = paths.parse(request.path), request.options
         operation_id = call_id(options.commonOptions, call.user, "Free", path)
         wanted = FreeRequest(path, options.recursive, options.forced, operation_id)
-        await self._metadata.first_reads.until_committed(path)
+        await self._metadata.bring_back(path)
         await self._master.free(call.user, wanted.path, lambda context: free.run(context, wanted))
         return messages.FreePResponse()
 
@@ -140,6 +158,6 @@ class AttributeCalls:
             partial(schedule_persist.plan, operation_id=operation_id),
             partial(schedule_persist.run, wait_ms=options.persistenceWaitTime, operation_id=operation_id),
         )
-        await self._metadata.first_reads.until_committed(path)
+        await self._metadata.bring_back(path)
         await self._master.write_planned(Planned(call.user, (path,), operation, path))
         return messages.ScheduleAsyncPersistencePResponse()

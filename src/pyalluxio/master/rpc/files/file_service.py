@@ -354,6 +354,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if is_awaited and not self._master.is_done(wanted.operation_id):
             raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
         if wanted.alluxio_only:
+            await self._metadata.bring_back(wanted.path)
             self._metadata.dropping(wanted.path)
         elif file_id is None:
             await self._master.published.until_looked_up(wanted.path)

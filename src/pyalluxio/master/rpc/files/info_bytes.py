@@ -54,6 +54,7 @@ class InfoBytes:
             and kept[1] == path
             and kept[4] == places
         ):
+            context.settings.note_use(inode.id)
             return kept[5]
         data = uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
         if len(self._kept) >= self._capacity and inode.id not in self._kept:

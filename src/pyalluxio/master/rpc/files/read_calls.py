@@ -176,7 +176,7 @@ class ReadCalls:
             self._master.clashes.suspect_file_above(path)
             raise
         except FileDoesNotExist:
-            if is_answered or options.loadMetadataType == NEVER:
+            if is_answered or (options.loadMetadataType == NEVER and not self._metadata.may_be_forgotten(path)):
                 raise
             return await self._loaded_status(path, wanted, options, call)
 
@@ -200,7 +200,7 @@ class ReadCalls:
             was_synced = await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
             if self._exists(path, call):
                 return messages.ExistsPResponse(exists=True)
-            if was_synced or options.loadMetadataType == NEVER:
+            if was_synced or (options.loadMetadataType == NEVER and not self._metadata.may_be_forgotten(path)):
                 return messages.ExistsPResponse(exists=False)
             await self._metadata.load_missing(path, wanted, even_if_absent=options.loadMetadataType == ALWAYS)
         except (FileDoesNotExist, InvalidPath):
@@ -218,12 +218,12 @@ class ReadCalls:
 
     def check_access(self, request: Any, call: Call) -> Any:
         path, bits = paths.parse(request.path), bits_of(request.options.bits)
-        if self._metadata.first_reads.uncommitted(path):
+        if self._metadata.first_reads.uncommitted(path) or self._metadata.may_be_forgotten(path):
             return self._access_once_committed(path, bits, call)
         return self._checked_access(path, bits, call)
 
     async def _access_once_committed(self, path: str, bits: int, call: Call) -> Any:
-        await self._metadata.first_reads.until_committed(path)
+        await self._metadata.bring_back(path)
         return self._checked_access(path, bits, call)
 
     def _checked_access(self, path: str, bits: int, call: Call) -> Any:
