@@ -5,9 +5,11 @@ Left out are the differences that docs/operate/s3.md lists, and the conditions t
 
 from __future__ import annotations
 
+import json
 import math
 import random
 import time
+import urllib.request
 from collections import Counter, defaultdict
 
 import pytest
@@ -20,6 +22,7 @@ from tests.support.storage.s3_server import KEY_ID
 pytestmark = pytest.mark.e2e
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
+FORGETFUL = {"alluxio.master.metastore.inode.budget": "1", "alluxio.master.metastore.inode.grace.period": "50ms"}
 FOLDERS = ["", "a/", "a/b/", "a/b/c/", "a-b/", "log/", "é f/"]
 KEYS = [folder + name for folder in FOLDERS for name in ("0.json", "1.json", "b.x")]
 MARKERS = ["a/b/", "log/", "empty/"]
@@ -37,15 +40,21 @@ SHOWN = (
 )
 
 
-@pytest.fixture(scope="module")
-def endpoint(tmp_path_factory):
+@pytest.fixture(scope="module", params=[{}, FORGETFUL], ids=["default", "forgetful"])
+def endpoint(tmp_path_factory, request):
     folder = tmp_path_factory.mktemp("answers")
     with (
-        cluster.running(folder) as servers,
+        cluster.running(folder, master=request.param) as servers,
         servers.file_system() as fs,
         proxy.running(folder / "proxy", servers.client) as running,
     ):
         yield fs, running.s3()
+        if request.param:
+            port = servers.master.properties["alluxio.master.web.port"]
+            with urllib.request.urlopen(f"http://{cluster.HOST}:{port}/metrics/json") as page:
+                forgotten_count = json.load(page)["counters"]["Master.PathsForgotten"]["count"]
+            print(f"{forgotten_count} inodes were forgotten")
+            assert forgotten_count
 
 
 def seeded():

@@ -57,6 +57,8 @@ OWN_KEYS = {
     "alluxio.network.direct.calls.enabled",
     "alluxio.master.rpc.engine",
     "alluxio.master.ufs.active.sync.folders.max",
+    "alluxio.master.metastore.inode.budget",
+    "alluxio.master.metastore.inode.grace.period",
     "alluxio.master.ufs.active.sync.requests.per.minute",
     "alluxio.master.ufs.outage.wait",
     "alluxio.master.worker.allowed.hosts",

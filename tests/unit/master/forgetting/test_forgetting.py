@@ -213,15 +213,21 @@ async def test_forgotten_objects_never_look_absent(age: str) -> None:
 async def test_outage_is_not_absence_and_ends_forgetting(age: str) -> None:
     bucket = MemoryBucket(KEYS)
     async with listed(bucket, age) as cluster:
+        blocks = (await cluster.status("/d/a")).blockIds
+        worker = await cluster.worker(block_ids=blocks)
         await wait(cluster)
-        await cluster.status("/d/a")
         bucket.is_away = True
         for call in (cluster.status("/d/b"), cluster.exists("/d/b", load=messages.NEVER), cluster.names("/d")):
             with pytest.raises(AlluxioError) as failure:
                 await call
             assert not isinstance(failure.value, FileDoesNotExist)
         await cluster.create("/d/own", write_type=MUST_CACHE)
+        health = cluster.master.file_system.under_storages.health((await cluster.status("/")).mountId)
+        health.away_since_s = 0.0
+        cluster.master.block_master.registry.blocks.remove(worker, blocks)
         assert await wait(cluster) == ["/d", "/d/a", "/d/own"]
+        health.away_since_s = None
+        assert await wait(cluster) == ["/d", "/d/own"]
 
 
 @with_each_age
