@@ -110,10 +110,14 @@ async def _gather(request: Request, path: str, found: Found) -> None:
             recursive=query.delimiter != "/",
             attributes=(ETAG, FOLDER),
         )
-        if wants_folder:  # now that its children are loaded
+        if wants_folder:  # now that its children are known
             wants_folder = False
             own = await request.status(path)
-            if own is not None and own.is_directory and is_object(own):
+            if (
+                own is not None
+                and own.is_directory
+                and is_object(own := own._replace(length=own.length or len(page.entries)))
+            ):
                 mark = own.xattr.get(FOLDER, b"")
                 found.add(Entry("", own.file_id, own.length, own.last_modification_time_ms, own.owner, mark))
         for entry in page.entries:
