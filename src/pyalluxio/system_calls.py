@@ -15,9 +15,12 @@ from typing import Any
 RWF_NOWAIT = 8
 _MFD_CLOEXEC = 1
 # The same on all architectures. glibc has functions for them only from version 2.36 on.
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _OPENAT2 = 424, 434, 437
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _OPENAT2, _CACHESTAT = 424, 434, 437, 451
 _AT_FDCWD, _RESOLVE_CACHED = -100, 0x20
 _OPEN_HOW = struct.Struct("=QQQ")  # flags, mode, resolve
+_PAIR = struct.Struct("=QQ")  # a range of a file, or of memory
+# Reading so many bytes is faster than mapping them.
+_PROBED_BYTES_MAX = 192 << 10
 
 
 def memfd_create(name: str) -> int:
@@ -68,9 +71,19 @@ def open_unnoticed(path: str, flags: int, may_wait: bool) -> int:
 
 
 def is_in_page_cache(descriptor: int, begin: int, end: int) -> bool:
-    """Return whether a range of a file is in memory. Unlike `cachestat`, this leaves out pages that are being read."""
+    """Return whether a range of a file is in memory, without asking its disk for any of it; for one thread only.
+
+    `cachestat` (Linux 6.5) also counts pages that are being read. A read that does not wait finds those.
+    """
     library, begin = _typed(), begin - begin % mmap.PAGESIZE
     length = end - begin
+    if (
+        length <= _PROBED_BYTES_MAX
+        and not library.cachestat(_CACHESTAT, descriptor, _PAIR.pack(begin, length), library.scratch, 0)
+        and library.scratch[0] * mmap.PAGESIZE >= length
+        and library.preadv64v2(descriptor, _PAIR.pack(library.scratch_at, length), 1, begin, RWF_NOWAIT) == length
+    ):
+        return True
     if (address := library.mmap(0, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, begin)) == -1:
         return False
     pages = (_library()[0].c_char * -(-length // mmap.PAGESIZE))()
@@ -85,6 +98,10 @@ def _typed() -> Any:
     ctypes, _ = _library()
     library, number, text = ctypes.CDLL(None), ctypes.c_long, ctypes.c_char_p
     library.syscall.argtypes = number, number, text, text, number  # of openat2
+    library.cachestat = library["syscall"]  # a second function object; its numbers are small, and need no types
+    library.preadv64v2.argtypes = number, text, number, number, number
+    library.scratch = (ctypes.c_uint64 * (_PROBED_BYTES_MAX // 8))()
+    library.scratch_at = ctypes.addressof(library.scratch)
     library.mmap.argtypes, library.mmap.restype = (number,) * 6, number
     library.mincore.argtypes = number, number, text
     library.munmap.argtypes = number, number

@@ -75,7 +75,7 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     handlers = borrower.handlers(settings.calls)
     hits = BorrowedHits(link)
     replies = await hits.replies(leases, borrower, borrower.disks)
-    borrower.source = replies.source
+    borrower.replies = replies
     gc.freeze()
     gc.set_threshold(*settings.gc_threshold)
     stop = asyncio.Event()

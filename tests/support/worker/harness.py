@@ -212,7 +212,7 @@ async def running_worker(
         calls = [(handler.method.service, handler.method.name, handler.authenticated) for handler in handlers]
         borrower = Borrower(links[1], reads.chunk_bytes_max)
         replies = await BorrowedHits(links[1]).replies(leases, borrower, borrower.disks)
-        handlers, borrower.source = borrower.handlers(calls), replies.source
+        handlers, borrower.replies = borrower.handlers(calls), replies
     server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
     await server.start()
     if server.direct is not None and (read_port := server.serve_reads(replies.answer)) is not None:

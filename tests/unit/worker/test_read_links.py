@@ -231,7 +231,7 @@ async def test_a_hit_takes_few_calls_and_nothing_else(
     monkeypatch.setattr(read_port, "SWEEP_S", 3600)
     site, calls = await start(on_disk=on_disk, leases=Files()), list[str]()
     await site.blocks.put(A, SMALL)
-    await site.link.read(A, 0, 10)
+    await site.link.block(B, 0, 10, CACHED_ONLY)  # the user and the subject are known, but the block is new
     try:
         os.getxattr(site.worker.folder / str(A), ATTRIBUTE)
         os.close(system_calls.open_unnoticed(str(site.worker.folder / str(A)), os.O_RDONLY, may_wait=not on_disk))

@@ -287,11 +287,10 @@ class Checksums:
         if len(record) < _LENGTH.size + _CHECKSUM.size:
             return None
         (length_bytes,) = _LENGTH.unpack_from(record)
-        content, own = record[: -_CHECKSUM.size], record[-_CHECKSUM.size :]
-        if len(record) != _record_bytes(length_bytes) or _CHECKSUM.pack(extend(0, content)) != own:
+        if len(record) != _record_bytes(length_bytes) or extend(0, record[:-4]) != _CHECKSUM.unpack(record[-4:])[0]:
             return None
         checksums = cls.__new__(cls)
-        checksums.length_bytes, checksums._values = length_bytes, array("I", content[_LENGTH.size :])
+        checksums.length_bytes, checksums._values = length_bytes, array("I", record[_LENGTH.size : -4])
         return checksums
 
 
@@ -304,7 +303,7 @@ def _piece_count(length_bytes: int) -> int:
 
 
 def _record_bytes(length_bytes: int) -> int:
-    return _LENGTH.size + _CHECKSUM.size * (_piece_count(length_bytes) + 1)
+    return _LENGTH.size + _CHECKSUM.size * (1 - -length_bytes // PIECE_BYTES)
 
 
 # --- beside the block's file ----------------------------------------------------------------------------------------

@@ -8,22 +8,30 @@ one aligned word, which readers see whole without a lock:
 The serial number tells a block from an earlier copy with the same id. A block whose slot is taken uses the same slot
 of the next level. Only pages that are used take memory, and files with neighbouring ids have neighbouring slots. A
 block that finds no place is served by the main process, like a miss.
+
+Behind the table are the checksums of the latest blocks on disks, because the kernel cannot say whether reading a file's
+attribute would wait. They are a ring of records, and for each slot the place of one. Any process adds to it without a
+lock: a record that was overwritten fails its own checksum, and is loaded from the disk again.
 """
 
 from __future__ import annotations
 
 import mmap
 import os
+import struct
 from collections.abc import Sequence
 from typing import Final
 
 from pyalluxio import system_calls
 from pyalluxio.ids import SEQUENCE_BITS, SEQUENCE_MAX
+from pyalluxio.wire.blocks.checksums import Checksums
 from pyalluxio.worker.store import CommittedBlock, Location, PartialBlock
 
 DIRECTORY_MASK: Final = 0xFF
 IS_PARTIAL: Final = 0x100
 LEVELS: Final = 32
+# Enough for a million blocks of 100 kB, or for 250 GB in large ones.
+RECORDS_BYTES = 64 << 20
 
 _SLOT_BITS: Final = 20
 _SLOTS: Final = 1 << _SLOT_BITS
@@ -31,6 +39,8 @@ _WORDS: Final = LEVELS * _SLOTS
 _SERIAL_SHIFT, _SERIAL_MAX = 9, 2047
 _STRIDE: Final = 648_055  # between the blocks of a file: the golden section of the slots
 _NEVER_USED, _DELETED = 0, -1
+_RECORDS_AT: Final = 8 * _WORDS + 4 * (_SLOTS + 1)
+_OWNER: Final = struct.Struct("=qqI4s")  # before a record: block id, entry, length of the record, and its last bytes
 
 
 def shared_memory(name: str, size_bytes: int) -> int:
@@ -44,7 +54,11 @@ class BlockIndex:
     """The table as any process reads it; the caller keeps the descriptor."""
 
     def __init__(self, descriptor: int) -> None:
-        self._words = memoryview(mmap.mmap(descriptor, 0)).cast("q")
+        self._memory = mmap.mmap(descriptor, 0)
+        self._words = memoryview(self._memory)[: 8 * _WORDS].cast("q")
+        self._places = memoryview(self._memory)[8 * _WORDS : _RECORDS_AT].cast(
+            "I"
+        )  # the last is that of the next record
 
     def find(self, block_id: int) -> int:
         """Return the entry of a block, whose id is not negative; 0 if it has none."""
@@ -55,12 +69,33 @@ class BlockIndex:
                 return word
         return 0
 
+    def checksums(self, block_id: int, entry: int) -> Checksums | None:
+        """Return the checksums that were kept for this copy of a block."""
+        at = _RECORDS_AT + self._places[((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS]
+        owner, its_entry, length, ending = _OWNER.unpack_from(self._memory, at)
+        if owner != block_id or its_entry != entry:
+            return None
+        record = self._memory[at + _OWNER.size : at + _OWNER.size + length]
+        return Checksums.of_record(record) if record.endswith(ending) else None
+
+    def keep_checksums(self, block_id: int, entry: int, checksums: Checksums | None) -> None:
+        """Keep the checksums of a block, or with None forget them."""
+        record = b"" if checksums is None else checksums.record()
+        data, at = _OWNER.pack(block_id, entry, len(record), record[-4:]) + record, self._places[_SLOTS]
+        if len(data) > RECORDS_BYTES:
+            return
+        if at + len(data) > RECORDS_BYTES:
+            at = 0
+        self._places[_SLOTS] = at + len(data)
+        self._memory[_RECORDS_AT + at : _RECORDS_AT + at + len(data)] = data
+        self._places[((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS] = at
+
 
 class WrittenIndex(BlockIndex):
     """A new table, for the main process."""
 
     def __init__(self, locations: Sequence[Location]) -> None:
-        self.descriptor = shared_memory("block-index", 8 * _WORDS)
+        self.descriptor = shared_memory("block-index", _RECORDS_AT + RECORDS_BYTES)
         super().__init__(self.descriptor)
         self._directories = {location: number for number, location in enumerate(locations[: DIRECTORY_MASK + 1])}
         self._serial = 0

@@ -271,7 +271,7 @@ class LocalBlocks:
         try:
             where = await self._place(session_id, block_id, len(content))
             write = partial(self.files.put, where, session_id, block_id, content, checksums)
-            return await self._commit(self._temporary(session_id, block_id), len(content), lambda: write, len(content))
+            return await self._commit(self._temporary(session_id, block_id), checksums, lambda: write, len(content))
         finally:
             self.end_session(session_id)
 
@@ -459,13 +459,17 @@ class LocalBlocks:
         def change() -> Callable[[], None]:
             return partial(self._close_and_commit, self._written.pop(block_id, -1), block, checksums)
 
-        return await self._commit(block, length, change)
+        return await self._commit(block, checksums, change)
 
     async def _commit(
-        self, block: TemporaryBlock, length: int, change: Callable[[], Callable[[], None]], unwritten_bytes: int = 0
+        self,
+        block: TemporaryBlock,
+        checksums: Checksums,
+        change: Callable[[], Callable[[], None]],
+        unwritten_bytes: int = 0,
     ) -> CommittedBlock:
         """Commit a block; `change` returns, for each attempt, the function that gives its file the final name."""
-        session_id, block_id = block.session_id, block.block_id
+        session_id, block_id, length = block.session_id, block.block_id, checksums.length_bytes
         disk, path = self._disks[block.location], self.files.temporary_path(block.location, session_id, block_id)
 
         async def commit() -> None:
@@ -479,7 +483,14 @@ class LocalBlocks:
         await despite_full_disk(commit, partial(self.clear_disk, session_id, block_id, unwritten_bytes), path)
         if block.is_written:
             self.waiting_writers.note_write()
-        return self.store.commit(session_id, block_id, length)
+        committed = self.store.commit(session_id, block_id, length)
+        self.share_checksums(committed, checksums)
+        return committed
+
+    def share_checksums(self, block: CommittedBlock, checksums: Checksums) -> None:
+        """Spare the first hit of a new block on a disk the thread that would load its checksums."""
+        if not self._disks[block.location].is_in_memory:
+            self.index.keep_checksums(block.block_id, self.index.find(block.block_id), checksums)
 
     def _close_and_commit(self, descriptor: int, block: TemporaryBlock, checksums: Checksums) -> None:
         _close(descriptor)

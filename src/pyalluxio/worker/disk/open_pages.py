@@ -153,6 +153,7 @@ class OpenPages:
         rename = partial(self._disk.change, blocks.files.complete_partial, *where)
         await despite_full_disk(rename, partial(blocks.grow_partial, block, 0, 0), self._path)
         self.whole = blocks.store.complete_partial(block)
+        blocks.share_checksums(self.whole, self.checksums)
         return self.whole
 
     def discard(self) -> None:

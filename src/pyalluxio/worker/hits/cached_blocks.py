@@ -3,8 +3,7 @@
 Rule 1: only a block in the index is opened. If anything is wrong with its file, it counts as not cached here; the main
         process then reads it, and deals with the damage.
 Rule 2: the event loop never waits for a disk. It opens a file only if the kernel has its path in memory, and sends only
-        bytes that are in the page cache. The kernel cannot say that of a file's attributes, so checksums on a disk are
-        loaded by a thread, and remembered.
+        bytes that are in the page cache. Checksums on a disk come from the index, or else from a thread.
 Rule 3: no descriptor outlasts its reply.
 """
 
@@ -26,11 +25,9 @@ from pyalluxio.worker.disk.blocks import PARTIAL_FOLDER, PARTIAL_SUFFIX
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 
-# Of checksums in one process: enough for 128 GB in large blocks, or for 90,000 small ones.
-REMEMBERED_BYTES_MAX = 32 << 20
-# In memory, those of a smaller block are loaded as fast as they are looked up.
-REMEMBERED_FROM_BYTES: Final = 1 << 20
-_ENTRY_BYTES: Final = 340
+# Each process remembers the checksums of large blocks, for their further ranges: those of 32 GB take 8 MB.
+REMEMBERED_FROM_BYTES: Final = 4 << 20
+REMEMBERED_BYTES_MAX = 32 << 30
 
 # Others, such as NFS and FUSE, may ask their server about a file that the kernel has in memory.
 _LOCAL_TYPES: Final = ("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "overlay")
@@ -107,7 +104,9 @@ class CachedBlocks:
         if disk.why_given_up:
             return None
         path = f"{disk.path}/{PARTIAL_FOLDER}/{block_id}{PARTIAL_SUFFIX}" if is_partial else f"{disk.path}/{block_id}"
-        checksums, may_read = self._remembered.get((block_id, entry)), may_wait or disk.is_in_memory
+        checksums = remembered = self._remembered.get((block_id, entry))
+        if not (may_read := may_wait or disk.is_in_memory) and not remembered:
+            checksums = self.index.checksums(block_id, entry)
         if not may_read and not (folder.is_local and (checksums or is_partial)):
             raise NeedsDisk
         descriptor = -1
@@ -121,8 +120,8 @@ class CachedBlocks:
                 length = block_bytes if checksums else -1
             elif checksums is None:
                 checksums = stored_checksums(descriptor, path)
-                if checksums and length >= REMEMBERED_FROM_BYTES and not may_wait:
-                    self._remember(block_id, entry, checksums)
+            if length >= REMEMBERED_FROM_BYTES and checksums and not (remembered or is_partial or may_wait):
+                self._remember(block_id, entry, checksums)
             if length >= block_bytes >= 0 and (checksums is None or checksums.length_bytes == length):
                 block = CachedBlock(block_id, length, is_partial, folder, path, descriptor, checksums)
                 descriptor = -1
@@ -151,7 +150,10 @@ class CachedBlocks:
             self.close(block)
             return None
         if block is not None and block.checksums and not block.is_partial:
-            self._remember(block_id, entry, block.checksums)
+            if block.length_bytes >= REMEMBERED_FROM_BYTES:
+                self._remember(block_id, entry, block.checksums)
+            if block.folder.is_local and not self.index.checksums(block_id, entry):
+                self.index.keep_checksums(block_id, entry, block.checksums)
         return block
 
     def close(self, block: CachedBlock | None) -> None:
@@ -166,16 +168,14 @@ class CachedBlocks:
 
     def forget(self, block_id: int) -> None:
         """Load the checksums of a block again at its next read, since a reader has found a mismatch."""
-        if checksums := self._remembered.pop((block_id, self.index.find(block_id)), None):
-            self._remembered_bytes -= _memory_bytes(checksums)
+        if self.index.checksums(block_id, entry := self.index.find(block_id)):
+            self.index.keep_checksums(block_id, entry, None)
+        if checksums := self._remembered.pop((block_id, entry), None):
+            self._remembered_bytes -= checksums.length_bytes
 
     def _remember(self, block_id: int, entry: int, checksums: Checksums) -> None:
         if (block_id, entry) not in self._remembered:
             self._remembered[block_id, entry] = checksums
-            self._remembered_bytes += _memory_bytes(checksums)
+            self._remembered_bytes += checksums.length_bytes
         while self._remembered_bytes > REMEMBERED_BYTES_MAX:
-            self._remembered_bytes -= _memory_bytes(self._remembered.popitem(last=False)[1])
-
-
-def _memory_bytes(checksums: Checksums) -> int:
-    return _ENTRY_BYTES + 4 * checksums.length_bytes // PIECE_BYTES
+            self._remembered_bytes -= self._remembered.popitem(last=False)[1].length_bytes

@@ -25,14 +25,14 @@ from pyalluxio.errors import InvalidArgument, NotFound, RemoteProtocolError, Una
 from pyalluxio.ids import SEQUENCE_BITS
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.blocks import read_frames as frames
-from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes
+from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes, Mismatch
 from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, DATA_BYTES_MAX, HAS_RANGE, LAST
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadLink, Rest
-from pyalluxio.worker.disk.block_io import ReadFile
+from pyalluxio.worker.disk.block_io import ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
 from pyalluxio.worker.leases.table import LeaseTable
@@ -94,7 +94,7 @@ def _terms_in(subject: bytes) -> _Terms:
 
 
 class Replies:
-    """`answer` serves the read links of one process, and `source` its ReadBlock."""
+    """`answer` serves the read links of one process, and `at_once` and `source` its ReadBlock."""
 
     def __init__(
         self, cached: CachedBlocks, log: HitLog, leases: LeaseTable, main: MainProcess, *, is_secure: bool
@@ -289,9 +289,36 @@ class Replies:
                     await source.finish()
         link.send(frames.head_for(last, LAST), last)
 
+    # --- ReadBlock, whose bytes are verified here, since official clients do not --------------------------------------
+
+    def at_once(self, call: Call, request: Any, *, is_checked: bool = False) -> bytes | None:
+        """Return the only response to a valid request; None unless it is a small hit that needs no wait.
+
+        is_checked  the guard of secure mode has passed the request
+        """
+        block_id, begin, length, terms = request.block_id, request.offset, request.length, _terms_of(request)
+        is_allowed = is_checked or not self._is_secure or self._has_right(call.identity, block_id)
+        if length > SMALL_BLOCK_BYTES_MAX or not is_allowed:
+            return None
+        block, end = None, begin + length
+        try:
+            block = self._cached.open(block_id, terms.block_bytes, begin, end)
+            if not (block and block.checksums and end <= block.length_bytes and _suffices(block, request, terms)):
+                return None
+            if not block.is_warm(begin, end):
+                return None
+            data = block.checksums.pread(block.descriptor, length, begin)
+        except (NeedsDisk, Mismatch, OSError):
+            return None
+        finally:
+            if block is not None:
+                os.close(block.descriptor)
+        is_counted = self._log.add((HIT, call.identity.user, block_id, block.length_bytes, begin, end, terms.may_cache))
+        return response_with(data, is_summed=request.wantsChunkChecksums) if is_counted else None
+
     @asynccontextmanager
     async def source(self, call: Call, request: Any) -> AsyncIterator[Source]:
-        """Give the source of a ReadBlock. Its bytes are verified here, since official clients do not."""
+        """Give the source of any other valid request."""
         terms, begin, number = _terms_of(request), request.offset, 0
         block = await self._open(call, request, terms) if self._cached.index.find(request.block_id) else None
         try:

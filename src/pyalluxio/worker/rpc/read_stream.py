@@ -22,7 +22,7 @@ from pyalluxio.worker.disk.open_blocks import BlockReader
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.fetched_ahead import FetchedAhead
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
-from pyalluxio.worker.rpc.sending import FileRange, Source, send_block, small_range
+from pyalluxio.worker.rpc.sending import AtOnce, FileRange, Source, send_block, small_range
 from pyalluxio.worker.rpc.stream_calls import MIGRATE
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.store.heat import Heat
@@ -57,11 +57,14 @@ class ReadStreams:
         self._blocks = blocks
         self._metrics = metrics
         self.chunk_bytes_max = chunk_bytes_max
+        self.at_once: AtOnce = lambda call, request: None  # until the worker has its `Replies`
         self.fetches = Fetches(blocks, ufs_blocks, commit, commit_small or commit, metrics)
         self.ahead = FetchedAhead(self.fetches, self._opened, relay.spares.was_spare if relay else lambda _: False)
 
     def read_block(self, requests: AsyncIterator[Any], call: Any) -> AsyncIterator[bytes]:
-        return send_block(requests, self.opened, min(self.chunk_bytes_max, call.chunk_bytes_max))
+        return send_block(
+            requests, self.opened, min(self.chunk_bytes_max, call.chunk_bytes_max), partial(self.at_once, call)
+        )
 
     async def get_block(self, request: Any, call: Any) -> bytes:
         return await small_range(request, self.opened)

@@ -27,6 +27,9 @@ from pyalluxio.worker.rpc.stream_calls import check_block_id, for_stream
 
 CHUNK_BYTES_DEFAULT = 1 << 20
 
+# Gets a call and its ReadRequest; see `send_block`.
+AtOnce = Callable[[Any, Any], bytes | None]
+
 
 class Source(Protocol):
     """The bytes of one request."""
@@ -61,9 +64,15 @@ class FileRange:
 
 
 async def send_block(
-    requests: AsyncIterator[Any], opened: Callable[[Any], AbstractAsyncContextManager[Source]], chunk_bytes_max: int
+    requests: AsyncIterator[Any],
+    opened: Callable[[Any], AbstractAsyncContextManager[Source]],
+    chunk_bytes_max: int,
+    at_once: Callable[[Any], bytes | None],
 ) -> AsyncIterator[bytes]:
-    """Yield the responses of a stream; `opened` gives the source for its request."""
+    """Yield the responses of a stream; `opened` gives the source for its request.
+
+    at_once  returns the response to a request for one chunk, if that is a hit which needs no wait
+    """
     first = await anext(aiter(requests), None)
     if first is None:
         return
@@ -73,6 +82,9 @@ async def send_block(
         chunk = chunk_bytes(first, chunk_bytes_max)
         if first.length > chunk:  # a reply of one chunk is sent before the client could cancel it
             client_is_done = asyncio.create_task(_take_acknowledgements(requests))
+        elif (hit := at_once(first)) is not None:
+            yield hit
+            return
         crc = 0 if first.wantsChecksum else None
         async with opened(first) as source:
             while response := await source.response(chunk, is_summed=first.wantsChunkChecksums):

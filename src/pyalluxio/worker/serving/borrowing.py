@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable, Iterable
-from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, closing
+from collections.abc import AsyncIterator, Iterable
+from contextlib import aclosing, asynccontextmanager, closing
 from functools import partial
 from typing import Any
 
@@ -20,6 +20,7 @@ from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
+from pyalluxio.worker.hits.replies import Replies
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block
 from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
@@ -33,11 +34,11 @@ _READ_BLOCK, _WRITE_BLOCK = method(SERVICE, "ReadBlock"), method(SERVICE, "Write
 class Borrower:
     """Serves the calls of one serving process, and is the `MainProcess` of its replies."""
 
+    replies: Replies  # its owner sets them before the first read
+
     def __init__(self, link: Link, chunk_bytes_max: int) -> None:
         self.disks: dict[str, Disk] = {}  # by directory
         self._link = link
-        # Of a ReadBlock; `Replies.source` takes its place, and answers hits without the main process.
-        self.source: Callable[[Call, Any], AbstractAsyncContextManager[Source]] = self.opened
         self._chunk_bytes_max = chunk_bytes_max
 
     def handlers(self, calls: Iterable[tuple[str, str, bool]]) -> list[Handler]:
@@ -55,7 +56,8 @@ class Borrower:
     # --- blocks -----------------------------------------------------------------------------------------------------
 
     def _read_block(self, requests: AsyncIterator[Any], call: Call) -> AsyncIterator[bytes]:
-        return send_block(requests, partial(self.source, call), min(self._chunk_bytes_max, call.chunk_bytes_max))
+        replies, chunk_bytes_max = self.replies, min(self._chunk_bytes_max, call.chunk_bytes_max)
+        return send_block(requests, partial(replies.source, call), chunk_bytes_max, partial(replies.at_once, call))
 
     @asynccontextmanager
     async def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AsyncIterator[Source]:

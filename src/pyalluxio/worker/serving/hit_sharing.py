@@ -13,6 +13,7 @@ import os
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, suppress
+from functools import partial
 from typing import Any
 
 from pyalluxio.errors import Unavailable
@@ -55,6 +56,7 @@ class SharedHits:
         log = HitLog(self._on_close.enter_context(self.counter.new_log()))
         cached = CachedBlocks(blocks.index, self._folders)
         self.replies = Replies(cached, log, leases, self, is_secure=guard is not None)
+        reads.at_once = partial(self.replies.at_once, is_checked=True)
         self._turns: deque[Exchange | None] = deque([None])  # None: this process
         self._wanted_links: dict[Exchange, int] = {}
 
@@ -64,7 +66,7 @@ class SharedHits:
     def serve_links(self, server: Server) -> None:
         """Have the direct port of the main process's server take read links, if there is one."""
         if server.direct is not None and (port := server.serve_reads(self.replies.answer)) is not None:
-            server.direct.pass_read_links(lambda descriptor: self._hand_out(port, descriptor))
+            server.direct.pass_read_links(partial(self._hand_out, port))
 
     def _hand_out(self, own: ReadPort, descriptor: int) -> None:
         self._turns.rotate()
