@@ -70,26 +70,41 @@ def open_unnoticed(path: str, flags: int, may_wait: bool) -> int:
     return descriptor
 
 
-def is_in_page_cache(descriptor: int, begin: int, end: int) -> bool:
+def map_file(descriptor: int, begin: int, length: int) -> int:
+    """Return the address of a mapping for `is_in_page_cache`; 0 if there is none."""
+    return max(0, int(_typed().mmap(0, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, begin)))
+
+
+def unmap(address: int, length: int) -> None:
+    _typed().munmap(address, length)
+
+
+def is_in_page_cache(descriptor: int, begin: int, end: int, mapped_at: int = 0) -> bool:
     """Return whether a range of a file is in memory, without asking its disk for any of it; for one thread only.
 
     `cachestat` (Linux 6.5) also counts pages that are being read. A read that does not wait finds those.
+
+    mapped_at  where the whole file is mapped, which is the fastest way
     """
     library, begin = _typed(), begin - begin % mmap.PAGESIZE
     length = end - begin
     if (
-        length <= _PROBED_BYTES_MAX
+        not mapped_at
+        and length <= _PROBED_BYTES_MAX
         and not library.cachestat(_CACHESTAT, descriptor, _PAIR.pack(begin, length), library.scratch, 0)
         and library.scratch[0] * mmap.PAGESIZE >= length
         and library.preadv64v2(descriptor, _PAIR.pack(library.scratch_at, length), 1, begin, RWF_NOWAIT) == length
     ):
         return True
-    if (address := library.mmap(0, length, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, begin)) == -1:
+    page_count = -(-length // mmap.PAGESIZE)
+    if page_count > _PROBED_BYTES_MAX or not (
+        address := mapped_at + begin if mapped_at else map_file(descriptor, begin, length)
+    ):
         return False
-    pages = (_library()[0].c_char * -(-length // mmap.PAGESIZE))()
-    has_failed = library.mincore(address, length, pages)
-    library.munmap(address, length)
-    return not has_failed and 0 not in pages.raw
+    has_failed = library.mincore(address, length, library.scratch_at)
+    if not mapped_at:
+        library.munmap(address, length)
+    return not has_failed and library.scratch_bytes.find(0, 0, page_count) < 0
 
 
 @cache
@@ -100,10 +115,11 @@ def _typed() -> Any:
     library.syscall.argtypes = number, number, text, text, number  # of openat2
     library.cachestat = library["syscall"]  # a second function object; its numbers are small, and need no types
     library.preadv64v2.argtypes = number, text, number, number, number
-    library.scratch = (ctypes.c_uint64 * (_PROBED_BYTES_MAX // 8))()
+    library.scratch_bytes = bytearray(_PROBED_BYTES_MAX)
+    library.scratch = (ctypes.c_uint64 * (_PROBED_BYTES_MAX // 8)).from_buffer(library.scratch_bytes)
     library.scratch_at = ctypes.addressof(library.scratch)
     library.mmap.argtypes, library.mmap.restype = (number,) * 6, number
-    library.mincore.argtypes = number, number, text
+    library.mincore.argtypes = number, number, number
     library.munmap.argtypes = number, number
     return library
 

@@ -206,14 +206,22 @@ async def test_blocks_that_are_cut_or_lack_checksums(start: Start, is_lent: bool
     assert await site.link.read(B, 5, 90_000, CACHED_ONLY) == SMALL[5:90_005]
 
 
-async def test_a_block_is_not_served_after_the_store_has_dropped_it(start: Start) -> None:
+@everywhere
+async def test_a_block_is_not_served_after_the_store_has_dropped_it(start: Start, is_lent: bool, on_disk: bool) -> None:
     """Its file may still exist, or be that of a new copy with other bytes."""
-    site = await start()
-    for content in (DATA, DATA[::-1]):
+    site = await start(is_lent, on_disk)
+    for content in (DATA * 2, DATA[::-1] * 2):
         await site.blocks.put(A, content)
         assert await site.link.read(A, 0, 10, CACHED_ONLY) == content[:10]
+        assert await site.link.read(A, len(content) - 10, 10, CACHED_ONLY) == content[-10:]
         site.blocks.store.remove(A)
         assert (await site.link.block(A, 0, 10, CACHED_ONLY)).code == MISS
+    await until(
+        lambda: (
+            not any(f"{site.worker.folder}/{A}" in os.path.realpath(each) for each in Path("/proc/self/fd").iterdir())
+        )
+    )
+    assert f"{site.worker.folder}/{A}" not in Path("/proc/self/maps").read_text()
     await site.blocks.put(B, SMALL)
     await site.blocks.lose(site.blocks.store.locations[0], "it hangs")
     assert (await site.link.block(B, 0, 10, CACHED_ONLY)).code == MISS
@@ -222,11 +230,11 @@ async def test_a_block_is_not_served_after_the_store_has_dropped_it(start: Start
 # --- costs ----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("on_disk", "calls_max"), [(False, 18), (True, 18)])
+@pytest.mark.parametrize(("on_disk", "calls_max"), [(False, 17), (True, 20)])
 async def test_a_hit_takes_few_calls_and_nothing_else(
     start: Start, monkeypatch: pytest.MonkeyPatch, on_disk: bool, calls_max: int
 ) -> None:
-    """A task, a thread or a message to the main process would each cost more than the whole hit."""
+    """A task, a thread or a message to the main process would each cost more than the whole hit, even the first."""
     monkeypatch.setattr(hit_log, "IDLE_S", 3600)
     monkeypatch.setattr(read_port, "SWEEP_S", 3600)
     site, calls = await start(on_disk=on_disk, leases=Files()), list[str]()

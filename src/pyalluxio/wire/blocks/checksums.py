@@ -287,7 +287,8 @@ class Checksums:
         if len(record) < _LENGTH.size + _CHECKSUM.size:
             return None
         (length_bytes,) = _LENGTH.unpack_from(record)
-        if len(record) != _record_bytes(length_bytes) or extend(0, record[:-4]) != _CHECKSUM.unpack(record[-4:])[0]:
+        has_length = len(record) == _LENGTH.size + _CHECKSUM.size * (-(-length_bytes // PIECE_BYTES) + 1)
+        if not has_length or extend(0, record[:-4]) != _CHECKSUM.unpack(record[-4:])[0]:
             return None
         checksums = cls.__new__(cls)
         checksums.length_bytes, checksums._values = length_bytes, array("I", record[_LENGTH.size : -4])
@@ -300,10 +301,6 @@ def span_record_bytes() -> int:
 
 def _piece_count(length_bytes: int) -> int:
     return -(-length_bytes // PIECE_BYTES)
-
-
-def _record_bytes(length_bytes: int) -> int:
-    return _LENGTH.size + _CHECKSUM.size * (1 - -length_bytes // PIECE_BYTES)
 
 
 # --- beside the block's file ----------------------------------------------------------------------------------------

@@ -4,11 +4,13 @@ Rule 1: only a block in the index is opened. If anything is wrong with its file,
         process then reads it, and deals with the damage.
 Rule 2: the event loop never waits for a disk. It opens a file only if the kernel has its path in memory, and sends only
         bytes that are in the page cache. Checksums on a disk come from the index, or else from a thread.
-Rule 3: no descriptor outlasts its reply.
+Rule 3: only the file of a large block on a disk stays open after its reply, for a moment: rule 2 makes opening it as
+        expensive as a range. In memory its space would be missed after an eviction.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections import OrderedDict
 from collections.abc import Sequence
@@ -28,6 +30,8 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 # Each process remembers the checksums of large blocks, for their further ranges: those of 32 GB take 8 MB.
 REMEMBERED_FROM_BYTES: Final = 4 << 20
 REMEMBERED_BYTES_MAX = 32 << 30
+KEPT_OPEN_MAX: Final = 64
+KEPT_OPEN_S = 0.25
 
 # Others, such as NFS and FUSE, may ask their server about a file that the kernel has in memory.
 _LOCAL_TYPES: Final = ("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "overlay")
@@ -59,16 +63,20 @@ def folders_of(blocks: LocalBlocks) -> list[Folder]:
 class CachedBlock(Struct, gc=False):
     """The open file of a block, or of some of its pages.
 
+    entry      of the index
     checksums  None for a block that an older worker has stored
+    mapped_at  see `is_in_page_cache`
     """
 
     block_id: int
+    entry: int
     length_bytes: int
     is_partial: bool
     folder: Folder
     path: str
     descriptor: int
     checksums: Checksums | None
+    mapped_at: int = 0
 
     def is_warm(self, begin: int, end: int) -> bool:
         """Return whether the pieces around a range can be read without waiting for the disk."""
@@ -76,7 +84,12 @@ class CachedBlock(Struct, gc=False):
         if disk.why_given_up or not self.folder.is_local:
             return disk.is_in_memory and not disk.why_given_up
         begin, end = begin - begin % PIECE_BYTES, min(end + -end % PIECE_BYTES, self.length_bytes)
-        return system_calls.is_in_page_cache(self.descriptor, begin, end)
+        return system_calls.is_in_page_cache(self.descriptor, begin, end, self.mapped_at)
+
+    def close(self) -> None:
+        if self.mapped_at:
+            system_calls.unmap(self.mapped_at, self.length_bytes)
+        os.close(self.descriptor)
 
 
 class CachedBlocks:
@@ -87,6 +100,8 @@ class CachedBlocks:
         self._folders = folders
         self._remembered: OrderedDict[tuple[int, int], Checksums] = OrderedDict()  # by id and entry of the index
         self._remembered_bytes = 0
+        self._kept_open: dict[int, CachedBlock] = {}  # while no reply uses them
+        self._closing: asyncio.TimerHandle | None = None
 
     def open(self, block_id: int, block_bytes: int, begin: int, end: int, entry: int = 0) -> CachedBlock | None:
         """Return a block if it is whole, or has the pages of a range.
@@ -103,6 +118,11 @@ class CachedBlocks:
         disk = folder.disk
         if disk.why_given_up:
             return None
+        if not may_wait and (kept := self._kept_open.pop(block_id, None)):
+            if kept.entry == entry and kept.length_bytes >= block_bytes:
+                kept.mapped_at = kept.mapped_at or system_calls.map_file(kept.descriptor, 0, kept.length_bytes)
+                return kept
+            self.close(kept)
         path = f"{disk.path}/{PARTIAL_FOLDER}/{block_id}{PARTIAL_SUFFIX}" if is_partial else f"{disk.path}/{block_id}"
         checksums = remembered = self._remembered.get((block_id, entry))
         if not (may_read := may_wait or disk.is_in_memory) and not remembered:
@@ -123,7 +143,7 @@ class CachedBlocks:
             if length >= REMEMBERED_FROM_BYTES and checksums and not (remembered or is_partial or may_wait):
                 self._remember(block_id, entry, checksums)
             if length >= block_bytes >= 0 and (checksums is None or checksums.length_bytes == length):
-                block = CachedBlock(block_id, length, is_partial, folder, path, descriptor, checksums)
+                block = CachedBlock(block_id, entry, length, is_partial, folder, path, descriptor, checksums)
                 descriptor = -1
                 return block
         except OSError:
@@ -156,18 +176,35 @@ class CachedBlocks:
                 self.index.keep_checksums(block_id, entry, block.checksums)
         return block
 
+    def release(self, block: CachedBlock) -> None:
+        """Close a block in the step that has opened it, or keep it by rule 3."""
+        if block.length_bytes < REMEMBERED_FROM_BYTES or block.is_partial or not block.folder.is_local:
+            os.close(block.descriptor)
+        elif len(self._kept_open) >= KEPT_OPEN_MAX:
+            block.close()
+        else:
+            self._kept_open[block.block_id] = block
+            self._closing = self._closing or asyncio.get_running_loop().call_later(KEPT_OPEN_S, self._close_kept)
+
+    def _close_kept(self) -> None:
+        self._closing = None
+        while self._kept_open:
+            self.close(self._kept_open.popitem()[1])
+
     def close(self, block: CachedBlock | None) -> None:
         """Close a block that was open across a wait."""
         if block is None:
             return
         disk = block.folder.disk
-        if disk.is_in_memory or (block.folder.is_local and disk.is_usable and self.index.find(block.block_id)):
-            os.close(block.descriptor)
+        is_cached = disk.is_usable and self.index.find(block.block_id) == block.entry
+        if disk.is_in_memory or (block.folder.is_local and is_cached):
+            block.close()
         else:  # the last close of a deleted file writes to its disk
-            disk.post(os.close, block.descriptor)
+            disk.post(block.close)
 
     def forget(self, block_id: int) -> None:
         """Load the checksums of a block again at its next read, since a reader has found a mismatch."""
+        self.close(self._kept_open.pop(block_id, None))
         if self.index.checksums(block_id, entry := self.index.find(block_id)):
             self.index.keep_checksums(block_id, entry, None)
         if checksums := self._remembered.pop((block_id, entry), None):

@@ -176,7 +176,7 @@ class Replies:
             return self._send_rest(link, block, position, end)
         finally:
             if descriptor >= 0:
-                os.close(descriptor)
+                self._cached.release(block)
 
     # --- cached bytes that have to wait -----------------------------------------------------------------------------
 
@@ -312,7 +312,7 @@ class Replies:
             return None
         finally:
             if block is not None:
-                os.close(block.descriptor)
+                self._cached.release(block)
         is_counted = self._log.add((HIT, call.identity.user, block_id, block.length_bytes, begin, end, terms.may_cache))
         return response_with(data, is_summed=request.wantsChunkChecksums) if is_counted else None
 
