@@ -86,9 +86,9 @@ def run(folder: Path, marked: MarkedBytes) -> Iterator[Callable[[str], None]]:
         # The name: to the leader, to two standbys, into three journals, and into three metastores after the reply.
         # How often the pages that LMDB writes contain it depends on their layout.
         pytest.param("near.create_directory('/' + mark)", MARK_BYTES, 132, (9, 22), id="mkdir"),
-        # The content: into the socket, out of it, and to or from the block's file.
+        # The content: into the socket, out of it, and into the block's file. A read only takes it out of a socket.
         pytest.param("near.write_bytes(path, data)", FILE_BYTES, 11, (3, 3), id="write"),
-        pytest.param("far.read_bytes(path)", FILE_BYTES, 8, (3, 3), id="read from another host"),
+        pytest.param("far.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read from another host"),
         pytest.param("near.read_bytes(path)", FILE_BYTES, 0, (1, 1), id="read on the same host"),
     ],
 )
@@ -121,11 +121,11 @@ def test_bytes_copied_for_a_small_call(
     assert kernel <= by_kernel[1]
 
 
-@pytest.mark.parametrize(("client", "expected"), [("near", (0, 1)), ("far", (3, 3))])
+@pytest.mark.parametrize(("client", "expected"), [("near", (0, 1)), ("far", (0, 1))])
 def test_bytes_copied_for_reading_blocks(
     run: Callable[[str], None], marked: MarkedBytes, client: str, expected: tuple[int, int]
 ) -> None:
-    """A second copy in `read_bytes` doubles its time and its memory. From another host, gRPC's client adds two."""
+    """A second copy in `read_bytes` doubles its time and its memory."""
     length, mark = 48 << 20, marked.new_mark()
     run(f"near.write_bytes('/{client}', b'{mark}' * {length // MARK_BYTES}, block_size_bytes={length // 2})")
     before = marked.copied()

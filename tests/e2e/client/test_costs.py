@@ -17,8 +17,7 @@ import pyarrow as pa
 import pytest
 
 from pyalluxio import FileSystem
-from pyalluxio.client.read.block_reader import RemoteBlockReader
-from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX
+from pyalluxio.client.read.block_sources import LOCAL_BLOCKS_OPEN_MAX, TURNS_MAX, WorkerSource
 from pyalluxio.errors import AlreadyExists, InvalidArgument
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.links.direct_link import CALLS_BEFORE_LINK, Connection
@@ -162,15 +161,16 @@ def test_commits_that_complete_an_upload(
     assert min(counts) == commits + 1
 
 
-def test_small_reads_from_another_host_need_no_stream(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:
+def test_small_reads_from_another_host_need_no_call(served: Cluster, fs: FileSystem, sent: Counter[str]) -> None:
     data = random.Random(1).randbytes(1 << 20)
     fs.write_bytes("/far", data, block_size_bytes=300_000)
     with served.file_system(user_short_circuit_enabled="false") as far, far.open_file("/far") as file:
         assert file.pread(299_990, 20) == data[299_990:300_010]
+        wait_until(lambda: far._run(far._core.context.hits.look_up("/small", 0)), what="a lease")
         sent.clear()
         for offset in range(0, 1000 * CALLS, 1000):
             assert (far.read_bytes("/small"), file.pread(offset, 4096)) == (bytes(4096), data[offset : offset + 4096])
-        assert per_call(sent) == {"GetStatus": 1, "GetBlock": 2}
+        assert not per_call(sent)
         assert file.read() == data
 
 
@@ -264,14 +264,15 @@ def test_a_bucket_is_read_one_block_ahead(fs: FileSystem, monkeypatch: pytest.Mo
     block_bytes, key = 64 << 20, "large/d000/f000000"
     expected = content(key, block_bytes + 1000)
     streams: list[Any] = []
-    opened = RemoteBlockReader.open
-    monkeypatch.setattr(RemoteBlockReader, "open", lambda *given: streams.append(given[1].length) or opened(*given))
+    opened = WorkerSource.open
+    monkeypatch.setattr(WorkerSource, "open", lambda self: streams.append(self.what.length) or opened(self))
     with generated_bucket([Folder("large", 1, len(expected))]) as bucket:
         fs.mount("/bucket", bucket.address, read_only=True, properties=bucket.options)
         with fs.open_file(f"/bucket/{key}", read_type="NO_CACHE") as file:
-            assert (file.read(10), streams, bucket.counts().reads) == (expected[:10], [], 1)
-        chunk = RemoteBlockReader.next_chunk
-        monkeypatch.setattr(RemoteBlockReader, "next_chunk", lambda self: streams.append("chunk") or chunk(self))
+            assert (file.read(10), streams, bucket.counts().reads) == (expected[:10], [10], 1)
+        chunk = WorkerSource.read_into
+        monkeypatch.setattr(WorkerSource, "read_into", lambda *given: streams.append("chunk") or chunk(*given))
+        streams.clear()
         bucket.counts(restart=True)
         is_same = fs.read_bytes(f"/bucket/{key}") == expected
         assert (is_same, streams[:3], streams.count(1000)) == (True, [block_bytes, 1000, "chunk"], 1)

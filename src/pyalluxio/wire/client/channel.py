@@ -33,6 +33,7 @@ from pyalluxio.errors import (
     Unavailable,
 )
 from pyalluxio.obs.request_id import HEADER, current_id, new_id
+from pyalluxio.portable import IS_WINDOWS
 from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from pyalluxio.wire.auth.tls import ENABLED, Tls, connect_async
 from pyalluxio.wire.client import grpc_after_fork
@@ -255,7 +256,7 @@ class Channel:
             limits = LinkLimits(options.inbound_message_bytes_max, *keepalive)
             self._link = DirectLink(self.address, offer, text, limits, options.tls)
             self._end_with_login(self._link.end_soon)
-        if reply.readPort:
+        if reply.readPort and not IS_WINDOWS:  # which has no `poll`, and whose event loop watches no sockets
             from pyalluxio.wire.links.read_links import ReadLinks
 
             self._read_links = ReadLinks(self.address, reply.readPort, text, options.tls)

@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import select
 import signal
 import socket
 import weakref
@@ -87,7 +86,7 @@ class ReadLinks:
                     self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
 
     def _may_open(self) -> bool:
-        if self._is_ended or self._loop.time() < self._open_at_s or not hasattr(select, "poll"):  # as on Windows
+        if self._is_ended or self._loop.time() < self._open_at_s:
             return False
         may_signal = self._tls is not None or not hasattr(socket, "MSG_NOSIGNAL")
         if may_signal and signal.getsignal(signal.SIGPIPE) == signal.SIG_DFL:  # the program would end with its worker
