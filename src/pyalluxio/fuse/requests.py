@@ -73,18 +73,27 @@ class Requests:
         self._only_users = (0, os.geteuid()) if tree.options.allow_root else ()
         self.prune: Callable[[Sequence[int]], None] = lambda _: None
 
+    def result_at_once(self, request: Request) -> bytes | memoryview | None:
+        """Return the result of a READ or RELEASE that can neither wait nor fail; None if it needs its `handler`."""
+        body = request.body
+        if request.op == Op.READ:
+            return self._files.content_at(*TRANSFER_IN.unpack(body)) if len(body) == TRANSFER_IN.size else None
+        is_plain = len(body) >= NUMBER.size and not self._tree.options.passthrough
+        return b"" if is_plain and self._files.release_at_once(*NUMBER.unpack_from(body)) else None
+
     def handler(self, request: Request) -> Handler | None:
         """Return the method for a request; None if there is none."""
         if self._tree.options.cluster_permissions and request.uid and request.op not in _OF_OPEN_FILES:
             self._tree.show_as_owner(request.uid, request.gid)
         handler, users = self._handlers.get(request.op), self._only_users
-        if handler is not None and users and request.uid not in users and request.op not in _OF_OPEN_FILES:
+        if handler is None:
+            return None
+        if users and request.uid not in users and request.op not in _OF_OPEN_FILES:
             return _refuse_user
-        if handler is not None:
-            handler = self.continuation.handler(request, handler)
-        if handler is not None and self._interrupted.pending:
+        handler = self.continuation.handler(request, handler)
+        if self._interrupted.pending:
             handler = self._interrupted.handler(request, handler)
-        if handler is not None and self._local_users is not None:
+        if self._local_users is not None:
             return partial(self._as_its_user, self._local_users, handler)
         return handler
 
@@ -352,8 +361,7 @@ class Requests:
         try:
             await self._files.release(handle_id)
         finally:
-            if self._tree.options.passthrough:
-                await self.passthrough.leave(handle_id)
+            await self.passthrough.leave(handle_id)
 
     # --- open directories -------------------------------------------------------------------------------------------
 

@@ -10,6 +10,7 @@ Rule 3: a status counts only if it was requested after the node's last change, a
 from __future__ import annotations
 
 import math
+import stat
 from collections.abc import Iterator
 from itertools import count, islice
 
@@ -97,6 +98,7 @@ class Nodes:
         self.unsaved: set[Node] = set()
         self.root = Node(ROOT_ID, root, now_s, self.unsaved)
         self._root_path = root_path
+        self._prefixes: dict[Node, str] = {}  # until any directory loses its name
         self._by_id = {ROOT_ID: self.root}
         self._by_inode: dict[int, Node] = {}  # those with a stable id
         self._ids = count(ROOT_ID + 1)
@@ -118,13 +120,23 @@ class Nodes:
 
     def find_path(self, node: Node) -> str | None:
         """Return a node's path in the cluster; None if it or an ancestor is detached."""
-        names = []
+        if node.parent is None:
+            return self._root_path if node is self.root else None
+        prefix = self._prefixes.get(node.parent) or self.prefix_of(node.parent)
+        return prefix and prefix + node.name
+
+    def prefix_of(self, directory: Node) -> str | None:
+        """Return a directory's path with a slash at its end; None if it or an ancestor is detached."""
+        if directory in self._prefixes:
+            return self._prefixes[directory]
+        names, node = [""], directory
         while node.parent is not None:
             names.append(node.name)
             node = node.parent
         if node is not self.root:
             return None
-        return paths.join(self._root_path, "/".join(reversed(names))) if names else self._root_path
+        prefix = self._prefixes[directory] = paths.join(self._root_path, "/".join(reversed(names)))
+        return prefix
 
     def path(self, node: Node) -> str:
         """Return a node's path in the cluster. Raises ESTALE if it has none."""
@@ -196,6 +208,8 @@ class Nodes:
         """Remove a node's name."""
         if node.parent is not None and node.parent.children.get(node.name) is node:
             del node.parent.children[node.name]
+        if node.parent is not None and node.attributes.kind == stat.S_IFDIR:
+            self._prefixes.clear()
         node.parent = None
         self.unsaved.add(node)
 

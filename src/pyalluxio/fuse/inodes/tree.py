@@ -14,7 +14,6 @@ import stat
 from time import monotonic, time
 from typing import Any
 
-from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.hits import Hit
@@ -106,7 +105,9 @@ class Tree:
 
     def path_in(self, parent: Node, name: str) -> str:
         """Return the path of a name in a directory."""
-        return paths.join(self.nodes.path(parent), name)
+        if (prefix := self.nodes.prefix_of(parent)) is None:
+            raise stale()
+        return prefix + name
 
     async def status(self, path: str, **options: Any) -> FileInfo | None:
         """Return the master's status of a path, with the options of `get_status`; None if it does not exist."""

@@ -1,7 +1,7 @@
 """The connection to the kernel: reads requests from /dev/fuse on the event loop, and answers them there.
 
-Each running request has a task to itself, so one that waits for a server delays no other. A task that has answered
-waits for the next request, which is cheaper than starting one.
+A request that may have to wait has a task to itself, so it delays no other. A task that has answered waits for the next
+request, which is cheaper than starting one.
 
 The kernel lets a program wait for a request until it is answered, even after SIGKILL. It reports every signal as an
 interrupt, harmless ones too. So a request gets EINTR only if its caller is being killed. If /proc does not show the
@@ -60,6 +60,8 @@ _CANCELLABLE = frozenset(
 )
 _CHANGING = _CHANGING_NAMES | _AFTER_UNFINISHED
 _KNOWN = frozenset(Op)
+# For these, `save` needs no result.
+_OFTEN_AT_ONCE = frozenset({Op.READ, Op.RELEASE})
 _WITHOUT_SLOT = WITHOUT_REPLY | {Op.INIT}
 # A request that so many further processes have not answered may be what ends them.
 ATTEMPTS_MAX = 10
@@ -83,6 +85,7 @@ class Reply(NamedTuple):
 class Operations(Protocol):
     """What the connection needs of a file system."""
 
+    def result_at_once(self, request: Request) -> bytes | memoryview | None: ...
     def handler(self, request: Request) -> Handler | None: ...
     def save(self, request: Request, number: int, result: bytes) -> None: ...
     def forget(self, node_id: int, lookups: int) -> None: ...
@@ -175,7 +178,7 @@ class Connection:
         """Take the requests that are waiting. Handling several in one turn of the event loop saves CPU time."""
         for _ in range(RECEIVED_AT_ONCE):
             self._receive_one()
-            if self.ended.is_set() or not self._waiting.poll(0):
+            if not self._waiting.poll(0) or self.ended.is_set():
                 return
 
     def _receive_one(self) -> None:
@@ -193,12 +196,16 @@ class Connection:
             return
         stated_length, op, request_id, node_id, uid, gid, pid = IN_HEADER.unpack_from(self._buffer)
         if op not in _KNOWN:  # the kernel has its own fallback. It asks again only for IOCTL, as in each isatty(3)
-            self._send(request_id, -errno.ENOSYS)
+            self.write_reply(request_id, b"", -errno.ENOSYS)
             self._memory.clear_inbox()
             return
         request = Request(op, request_id, node_id, uid, gid, pid, self._buffer[IN_HEADER.size : length].tobytes())
         if stated_length != length:
             self._refuse_malformed(request)
+        elif op in _OFTEN_AT_ONCE and (result := self._operations.result_at_once(request)) is not None:
+            self._save(request)
+            self.write_reply(request_id, result)
+            self._memory.clear_inbox()
         elif op in _WITHOUT_SLOT or self._memory.keep(request_id, length):
             self._memory.clear_inbox()
             self._begin(request)
@@ -246,7 +253,7 @@ class Connection:
                 _, task = self._running.pop(request.id)
                 if was_interrupted := request.id in self._answered_early:
                     self._answered_early.remove(request.id)
-                elif result is SENT:  # type: ignore[comparison-overlap]
+                elif result is SENT:
                     self._memory.drop(request.id)
                 else:
                     self._save(request, number, result)

@@ -38,6 +38,7 @@ from pyalluxio.fuse.inodes.local_users import ClusterUser, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
+from pyalluxio.fuse.kernel.connection import SENT
 from pyalluxio.fuse.kernel.protocol import Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.locks import Locks
@@ -182,15 +183,25 @@ class Files:
             del self._restarted[next(iter(self._restarted))]
         return stale()
 
+    def content_at(self, handle_id: int, offset: int, count: int) -> memoryview | None:
+        """Return what `read` would, if the file's content has come with its open; else None."""
+        handle = self._handles.get(handle_id)
+        if handle is None or not handle.reading.content:
+            return None
+        node, reading = handle.node, handle.reading
+        if node in self._drafts or node.attributes.file_id != reading.opened_file_id:
+            return None
+        node.was_read = True
+        node.read_bytes += count
+        return memoryview(reading.content)[offset : offset + count]
+
     async def read(self, request: Request, handle_id: int, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file; or SENT if the request has got them."""
         handle = self._handle(handle_id)
         node, pid = handle.node, request.pid
         node.read_bytes += count
-        if node not in self._drafts:
-            hit = await handle.reading.hit(self.cached_reads, request.id, offset, count)
-            if hit is not None:
-                return hit
+        if node not in self._drafts and await handle.reading.send_hit(self.cached_reads, request.id, offset, count):
+            return SENT
         if node in self._drafts and self._drafts[node].is_new_stream and self._belongs_to_writer(handle):
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
             await asyncio.shield(quiet_task(self.sync(node)))
@@ -276,6 +287,19 @@ class Files:
     async def lock(self, handle_id: int, kind: int, *, waits: bool) -> None:
         """Take or drop the lock of flock(2)."""
         await self.locks.set(handle_id, self._handle(handle_id).node, kind, waits=waits)
+
+    def release_at_once(self, handle_id: int) -> bool:
+        """Drop a handle that has nothing to close or to commit; return False if it needs `release`."""
+        handle = self._handles.get(handle_id)
+        if handle is None or not handle.reading.is_unused or handle.node in self._drafts:
+            return False
+        self.locks.unlock(handle_id)
+        node = self._remove(handle_id).node
+        if (path := self._tree.nodes.find_path(node)) is not None:
+            handle.user.fs.prefetcher.order.add_open(path)  # no reader has, and the next files may not be cached
+        node.handles -= 1
+        self._tree.nodes.forget(node.id, 0)
+        return True
 
     async def release(self, handle_id: int) -> None:
         """Drop a handle; the last writer commits what no close has, such as changes through a memory map."""
@@ -451,14 +475,19 @@ class Files:
             if draft is None and not node.is_dirty and node.id not in self._tree.copies.kept:
                 yield user, node.attributes
 
-    async def _release(self, handle_id: int) -> None:
-        node, reading, draft, user, _, _, unwritten = self._handles.pop(handle_id)
+    def _remove(self, handle_id: int) -> Handle:
+        """Take a handle out of the tables, and count what the page cache has done for it."""
+        node, reading, _, user, *_ = handle = self._handles.pop(handle_id)
         if handle_id in self._readers:
             opened_s, bytes_before = self._readers.pop(handle_id)
             self._page_cache.held_bytes -= len(reading.content)
             served_bytes = self._page_cache.note_close(node, bytes_before, monotonic() - opened_s)
             if served_bytes and not (reading.content or self._tree.options.direct_io):  # a worker counts the content
                 user.fs.context.moved.served_by_page_cache(node.attributes.file_id, served_bytes)
+        return handle
+
+    async def _release(self, handle_id: int) -> None:
+        node, reading, draft, *_, unwritten = self._remove(handle_id)
         try:
             if draft is not None:
                 if unwritten and draft.writers == 1:
@@ -468,10 +497,8 @@ class Files:
                 await self._leave_draft(node, draft)
         finally:
             node.handles -= 1
-            if node in self._drafts:
-                await self._drop_unused_draft(node)
-            if node.lookups <= 0:
-                self._tree.nodes.forget(node.id, 0)
+            await self._drop_unused_draft(node)
+            self._tree.nodes.forget(node.id, 0)
             await reading.close()
 
     def _belongs_to_writer(self, handle: Handle) -> bool:

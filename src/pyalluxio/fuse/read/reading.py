@@ -31,7 +31,6 @@ from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree, is_cold
 from pyalluxio.fuse.kernel import device
-from pyalluxio.fuse.kernel.connection import SENT
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.read import holds
@@ -66,7 +65,7 @@ class Reading:
         self._tree = tree
         self._node = node
         self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
-        self._start_file_id = node.attributes.file_id
+        self.opened_file_id = node.attributes.file_id
         self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
         if isinstance(opened, AsyncFileReader):
             self._adopt(opened)
@@ -79,6 +78,11 @@ class Reading:
         if self._file is not None:
             return self._file.version
         return self._permit.status if isinstance(self._permit, Hit) else self._permit
+
+    @property
+    def is_unused(self) -> bool:
+        """Whether it has needed no reader, and so need not be closed."""
+        return self._permit is not None and self._start is None
 
     async def confirm_version(self) -> None:
         """Read the start of a file that is being opened, if only the under storage has it.
@@ -97,25 +101,22 @@ class Reading:
             await self.close()
             raise
 
-    async def hit(self, reads: CachedReads, request_id: int, offset: int, count: int) -> memoryview | None:
-        """Return a range of the content, or SENT for cached bytes; None if it needs `read`. It needs no path."""
+    async def send_hit(self, reads: CachedReads, request_id: int, offset: int, count: int) -> bool:
+        """Answer a request with cached bytes, for which no path is needed; return False if it needs `read`."""
         node = self._node
         file_id, count = node.attributes.file_id, min(count, node.attributes.size_bytes - offset)
         if not 0 < count <= TRANSFER_BYTES_MAX or (self._start is not None and offset < START_BYTES):
-            return None
-        if self.content and file_id == self._start_file_id:
-            node.was_read = True
-            return memoryview(self.content)[offset : offset + count]
+            return False
         if self._permit is not None:
             await self._use_permit()
         if (file := self._file) is None or file_id != self._blocks_file_id or file.cached_blocks is not self._blocks:
-            return None
+            return False
         work = reads.answer(request_id, self._blocks, offset, count)
         # Reads of other bytes keep their order, by which the client reads ahead.
         if not await (reads.in_thread(work) if count >= THREAD_BYTES_MIN and file.cached_bytes_at(offset) else work):
-            return None
+            return False
         node.was_read = True
-        return SENT
+        return True
 
     async def read(self, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file."""
@@ -128,7 +129,7 @@ class Reading:
             self._start = None
         is_within = end <= len(first)
         rest = b"" if is_within else await self._read_anywhere(len(first), end - len(first))
-        if self._node.attributes.file_id != self._start_file_id:  # this mount has stored a new version
+        if self._node.attributes.file_id != self.opened_file_id:  # this mount has stored a new version
             return await self._read_anywhere(offset, count)
         return first[offset:end] if is_within else b"".join((first[offset:], rest))
 
@@ -153,10 +154,7 @@ class Reading:
         start, self._start = self._start, None
         if start is not None and start.cancel():
             await asyncio.wait([start])
-        if self._file is not None:
-            await self._close_file()
-        elif self._permit is not None and (path := self._tree.nodes.find_path(self._node)) is not None:
-            self._tree.fs.prefetcher.order.add_open(path)  # no reader has, and the next files may not be cached
+        await self._close_file()
 
     async def _close_file(self) -> None:
         file, self._file = self._file, None
