@@ -150,6 +150,19 @@ def test_a_range_is_one_request_and_threads_answer_a_stream(mount: Mounted) -> N
         assert counts(mount)["in threads"] >= 8
 
 
+def test_small_reads_in_order_share_their_requests(mount: Mounted) -> None:
+    """On a mount without root's read-ahead, a stream would wait for a round trip every 128 kB."""
+    step = 64 << 10
+    with (mount.here / "set/large").open("rb", buffering=0) as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_RANDOM)  # the kernel requests only what is read
+        drop_pages(file.fileno())
+        counts(mount)
+        for offset in (*range(0, 3 * MB, step), *range(4 * MB, len(LARGE), step)):
+            assert os.pread(file.fileno(), step, offset) == LARGE[offset : offset + step]
+        used = counts(mount)
+    assert used["workers"] < 60 and used["READ"] > 200
+
+
 @pytest.mark.parametrize(
     ("name", "change", "expected"),
     [

@@ -33,10 +33,10 @@ _counts: Counter[str] = Counter()
 def _note(frame: FrameType, event: str, _: object) -> None:
     if event == "call":
         _counts["Python calls"] += 1
-        if frame.f_code is Connection._begin.__code__:
-            _counts[Op(frame.f_locals["request"].op).name] += 1
-        elif frame.f_code in _COUNTED:
+        if frame.f_code in _COUNTED:
             _counts[_COUNTED[frame.f_code]] += 1
+    elif event == "return" and frame.f_code is Connection._receive_one.__code__ and "request" in frame.f_locals:
+        _counts[Op(frame.f_locals["request"].op).name] += 1
 
 
 def _new_task(loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:

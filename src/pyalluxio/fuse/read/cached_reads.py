@@ -12,12 +12,11 @@ import contextlib
 import mmap
 import threading
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from queue import SimpleQueue
 from typing import Any
 
 from pyalluxio.client.callers_thread import continued
-from pyalluxio.client.read.cached_blocks import CachedBlocks
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 
@@ -27,6 +26,7 @@ THREAD_BYTES_MIN = 512 << 10
 THREADS_MAX = 8
 IDLE_BUFFERS_MAX = 16
 
+_Fill = Callable[[int, memoryview], Awaitable[int]]  # as `CachedBlocks.fill`
 _Work = Coroutine[Any, Any, bool]
 _Result = bool | Exception | None  # None: the work needs the event loop
 _Jobs = SimpleQueue[tuple[_Work, asyncio.Future[_Result]] | None]
@@ -45,7 +45,7 @@ class CachedReads:
         self._threads: list[_Jobs] = []
         self._idle: list[_Jobs] = []
 
-    async def answer(self, request_id: int, blocks: CachedBlocks, offset: int, count: int) -> bool:
+    async def answer(self, request_id: int, fill: _Fill, offset: int, count: int) -> bool:
         """Send a range within a file as the reply to a request, from any thread; return False if it is not a hit."""
         try:
             buffer = self._buffers.pop()
@@ -53,7 +53,7 @@ class CachedReads:
             buffer = memoryview(mmap.mmap(-1, TRANSFER_BYTES_MAX, mmap.MAP_PRIVATE))
         done = 0
         try:
-            while done < count and (filled := await blocks.fill(offset + done, buffer[done:count])):
+            while done < count and (filled := await fill(offset + done, buffer[done:count])):
                 done += filled
         except AlluxioError:  # the caller's next attempt reports it, or finds the file elsewhere
             return False

@@ -12,6 +12,7 @@ however, is repeated by the kernel with a new lookup. So the first read of an un
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
@@ -40,6 +41,9 @@ from pyalluxio.fuse.read.cached_reads import THREAD_BYTES_MIN, CachedReads
 FINDS_MAX = 3
 # An open reads one page of a worker. It waits only so long for it: during an outage, other pages may be cached.
 START_BYTES, START_WAIT_S = 128 << 10, 3.0
+# Unless root mounts, the kernel reads only 128 kB ahead, and with `direct_io` not at all. So once small reads have
+# followed each other for so long, their worker streams as much again.
+STREAM_AFTER_BYTES = 1 << 20
 # FileIncomplete is about its next version.
 _PATH_CHANGED = (NotFound, OutOfRange, FileIncomplete, IsDirectory, NotDirectory)
 
@@ -53,6 +57,7 @@ class Reading:
     _file: AsyncFileReader | None = None
     _blocks: CachedBlocks  # of the version with which that reader was opened; it may move on to another
     _blocks_file_id = 0
+    _run_bytes = _run_end = 0  # of the latest small reads in order
     _start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
 
     def __init__(
@@ -64,7 +69,7 @@ class Reading:
         self._follows = follows
         self._tree = tree
         self._node = node
-        self._lock = asyncio.Lock()  # of opening; it keeps the order of the requests
+        self._lock = asyncio.Lock()  # of opening and of the stream; it keeps the order of the requests
         self.opened_file_id = node.attributes.file_id
         self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
         if isinstance(opened, AsyncFileReader):
@@ -111,12 +116,21 @@ class Reading:
             await self._use_permit()
         if (file := self._file) is None or file_id != self._blocks_file_id or file.cached_blocks is not self._blocks:
             return False
-        work = reads.answer(request_id, self._blocks, offset, count)
-        # Reads of other bytes keep their order, by which the client reads ahead.
-        if not await (reads.in_thread(work) if count >= THREAD_BYTES_MIN and file.cached_bytes_at(offset) else work):
-            return False
-        node.was_read = True
-        return True
+        is_large = count >= THREAD_BYTES_MIN
+        self._run_bytes = self._run_bytes + count if offset == self._run_end and not is_large else 0
+        self._run_end = offset + count
+        # Reads of blocks that are not cached keep their order, by which the client reads ahead.
+        if not ((is_large or self._run_bytes >= STREAM_AFTER_BYTES) and file.cached_bytes_at(offset)):
+            is_sent = await reads.answer(request_id, self._blocks.fill, offset, count)
+        elif is_large:
+            is_sent = await reads.in_thread(reads.answer(request_id, self._blocks.fill, offset, count))
+        else:
+            end = min(offset + self._run_bytes, node.attributes.size_bytes)
+            fill = partial(self._blocks.fill_in_order, end=end, is_streamed=True)
+            async with self._lock:
+                is_sent = file is self._file and await reads.answer(request_id, fill, offset, count)
+        node.was_read |= is_sent
+        return is_sent
 
     async def read(self, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file."""
