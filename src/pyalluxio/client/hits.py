@@ -2,8 +2,8 @@
 
 The worker answers under a lease (`docs/internals/leases.md`), so its answer is the one that the leader would give.
 
-Rule 1: the path's worker follows from a hash (`ownership.py`). A file with replicas that is read again and again is
-        asked for at one of them.
+Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is asked for at a worker that has the range,
+        which saves the second round trip, and spreads its readers over its replicas.
 Rule 2: nothing here fails. After a miss, an error or a late reply, the caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
         background, so that readers of cached files do not notice a fail-over.
@@ -26,22 +26,19 @@ from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo, file
 from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, DeadlineExceeded
-from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.read_frames import (
     DATA_BYTES_MAX,
     HAS_RANGE,
     HAS_REPLICAS,
     KEEPS_ACCESS_TIME,
-    LAST,
     NO_CACHE,
     ONLY_WHOLE,
     PATH,
     REQUEST,
-    WITH_STATUS,
 )
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
-from pyalluxio.wire.links.read_link import LATE_S, LinkFailed
+from pyalluxio.wire.links.read_link import LATE_S
 
 if TYPE_CHECKING:
     import random
@@ -57,9 +54,11 @@ log = logging.getLogger(__name__)
 TIMEOUT_S = 1.0
 ASK_AGAIN_AFTER_S = 1.0
 FIRST_LIST_WAIT_S = 0.25
-# The status of a file with many blocks is kept, and sent and parsed again only when it has changed.
-KEPT_FROM_BYTES, KEPT_MAX = 1 << 10, 256
-REPLICATED_MAX = 1024
+# Recent statuses are kept, and sent and parsed again only when they have changed. Parsed, they take ten times as much.
+KEPT_MAX, KEPT_BYTES_MAX = 256, 2 << 20
+# Other workers than the path's have to ask the leader for a status every few seconds, which only a hot file is worth.
+# One that has replicas is probably read by other clients, too.
+HOT_READS_PER_S, HOT_REPLICATED_READS_PER_S = 50, 4
 OFFSET_MAX = 1 << 62
 
 
@@ -86,9 +85,28 @@ class _Status:
 
     message: Any = None
     parsed: FileInfo | None = None
+    has_replicas = False
+    warm_until_s = 0.0  # each read moves it
 
     def __init__(self, stamp: int, text: bytes) -> None:
         self.stamp, self.text = stamp, text
+        self.holders: dict[int, _Route | None] = {}  # of a hot file, by the index of the block
+
+    def decode(self) -> Any:
+        if self.message is None:
+            assert self.text, "the caller has asked for the status"
+            self.message = pb.FileInfo.FromString(self.text)
+        return self.message
+
+    def parse(self) -> FileInfo:
+        parsed = self.parsed = file_info(self.decode())
+        return parsed
+
+    def is_hot(self, now_s: float) -> bool:
+        """Count a read, and return whether the recent ones are half a second ahead of the rate of a hot file."""
+        rate = HOT_REPLICATED_READS_PER_S if self.has_replicas else HOT_READS_PER_S
+        self.warm_until_s = min(max(self.warm_until_s, now_s) + 1 / rate, now_s + 2)
+        return self.warm_until_s > now_s + 0.5
 
 
 _NO_STATUS = _Status(0, b"")
@@ -111,18 +129,11 @@ class Hit:
     @property
     def message(self) -> Any:
         """The status as it travels, for callers that need few of its fields."""
-        status = self._status
-        if status.message is None:
-            assert status.text, "the caller has asked for the status"
-            status.message = pb.FileInfo.FromString(status.text)
-        return status.message
+        return self._status.decode()
 
     @property
     def status(self) -> FileInfo:
-        status = self._status
-        if status.parsed is None:
-            status.parsed = file_info(self.message)
-        return status.parsed
+        return self._status.parsed or self._status.parse()
 
 
 class _Route(NamedTuple):
@@ -144,8 +155,8 @@ class Hits:
         self._listed_until_s = -math.inf
         self._holders: list[WorkerInfo] = []  # of leases
         self._routes: dict[int, _Route] = {}  # by slot
-        self._replicated: dict[str, _Route | None] = {}  # by path; None after its first read
         self._kept: dict[str, _Status] = {}  # by path
+        self._kept_bytes = 0
         self._failed: dict[WorkerAddress, float] = {}  # when each is tried again
         self._tasks: set[asyncio.Future[None]] = set()
         self._is_closed = False
@@ -158,62 +169,64 @@ class Hits:
         flags  those of a PATH in `read_frames.py`; the ones that follow from settings are added here
         """
         context = self._context
-        settings = context.settings_at(path)
-        if self._workers is not context.workers_known or context.clock() > self._listed_until_s:
+        settings, now_s = context.settings_at(path), context.clock()
+        if self._workers is not context.workers_known or now_s > self._listed_until_s:
             await self.follow_workers()
         if not (self._holders and settings.uses_leases and -OFFSET_MAX < offset < OFFSET_MAX):
             return None
-        name = path.encode()
-        route = self._replicated.get(path) or self._routes.get(slot := slot_of(name)) or await self._route_of(slot)
-        if route is None or context.silent.is_suspect(route.address):
-            return None
-        read_type = read_type or settings.defaults.read_type
-        if read_type == "CACHE_PROMOTE":
-            length = 0
-        elif length > route.bytes_max:
-            length = route.bytes_max if flags & ONLY_WHOLE else 0
-        if not length:
-            flags |= WITH_STATUS
         if not settings.update_access_time:
             flags |= KEEPS_ACCESS_TIME
-        if read_type == "NO_CACHE":
+        if (read_type := read_type or settings.defaults.read_type) == "NO_CACHE":
             flags |= NO_CACHE
+        elif read_type == "CACHE_PROMOTE":
+            length = 0
 
-        link = (None if self._failed else route.channel.idle_link()) or await self._link_to(route, path)
+        status = self._kept.get(path, _NO_STATUS)
+        route = self._routes.get(slot := slot_of(path.encode())) or await self._route_of(slot)
+        if length and status is not _NO_STATUS and status.is_hot(now_s):
+            holder = await self._holder_of(status, offset)
+            if holder and holder != route and (hit := await self._ask(holder, path, status, flags, offset, length)):
+                return hit
+        return None if route is None else await self._ask(route, path, status, flags, offset, length)
+
+    async def _ask(self, route: _Route, path: str, status: _Status, flags: int, offset: int, length: int) -> Hit | None:
+        """status  the one that is kept for the path"""
+        address, channel, bytes_max = route
+        silent, name = self._context.silent, path.encode()
+        if silent.is_suspect(address):
+            return None
+        if length > bytes_max:
+            length = bytes_max if flags & ONLY_WHOLE else 0
+        link = (None if self._failed else channel.idle_link()) or await self._link_to(route, path)
         if link is None:
             return None
         try:
-            status = self._kept.get(path, _NO_STATUS)
-            link.timeout_s, link.when_late = TIMEOUT_S, partial(self._watch, path, route.address)
+            link.timeout_s, link.when_late = TIMEOUT_S, partial(self._watch, path, address)
             await link.ask(REQUEST.pack(PATH, flags, 0, len(name), status.stamp, offset, length) + name)
             is_hit = await link.next_frame()
-            context.silent.hit_count += 1
+            silent.hit_count += 1
             if not is_hit:
                 return None
             if link.stamp != status.stamp:
-                status = self._status_of(path, link) if link.text else _NO_STATUS
-            hit, marks = Hit(link.file_bytes, link.stamp, status), link.marks
-            if marks & HAS_RANGE and length:
-                hit.data = await _data_of(link)
+                status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
+            hit = Hit(link.file_bytes, link.stamp, status)
+            if link.marks & HAS_RANGE:
+                status.has_replicas = bool(link.marks & HAS_REPLICAS)
+                hit.data = await link.whole_frame()
+            return hit
         except AlluxioError as error:
-            log.debug("The worker at %s has not answered for %s: %s", route.address, path, error)
+            log.debug("The worker at %s has not answered for %s: %s", address, path, error)
             if isinstance(error, DeadlineExceeded):
-                self._failed.setdefault(route.address, 0.0)
+                self._failed.setdefault(address, 0.0)
             return None
         finally:
             link.release()
-        if marks & HAS_REPLICAS:
-            await self._spread(path, hit)
-        elif self._replicated:
-            self._replicated.pop(path, None)
-        return hit
 
-    def _status_of(self, path: str, link: ReadLink) -> _Status:
-        status = _Status(link.stamp, link.text)
-        if len(link.text) >= KEPT_FROM_BYTES:
-            if len(self._kept) >= KEPT_MAX:
-                self._kept.clear()
-            self._kept[path] = status
+    def _keep(self, path: str, status: _Status) -> _Status:
+        if len(self._kept) >= KEPT_MAX or self._kept_bytes >= KEPT_BYTES_MAX:
+            self._kept, self._kept_bytes = {}, 0
+        self._kept[path] = status
+        self._kept_bytes += len(status.text)
         return status
 
     async def close(self) -> None:
@@ -244,7 +257,7 @@ class Hits:
         holders = [worker for worker in workers if worker.holds_leases]
         if local != self.local or _claims(holders) != _claims(self._holders):
             self.local, self._holders = local, holders
-            self._routes, self._replicated = {}, {}
+            self._routes, self._kept, self._kept_bytes = {}, {}, 0
             self._failed = {address: at_s for address, at_s in self._failed.items() if address in self.live}
         self._workers = workers
 
@@ -270,19 +283,22 @@ class Hits:
             bytes_max = SMALL_BLOCK_BYTES_MAX if context.settings.locality.is_local(address) else 0
         return _Route(address, context.channel(address), bytes_max)
 
-    async def _spread(self, path: str, hit: Hit) -> None:
-        """Note that a file has replicas, and choose one of the nearest for its further reads."""
-        replicated, context = self._replicated, self._context
-        if path not in replicated:
-            if len(replicated) >= REPLICATED_MAX:
-                replicated.clear()
-            replicated[path] = None
-        elif replicated.get(path) is None and len(blocks := hit.status.blocks) == 1:
-            workers = filter(None, (self.live.get(location.address) for location in blocks[0].locations))
-            addresses = [worker.address for worker in workers if worker.holds_leases]
-            context.chance.shuffle(addresses)
-            if addresses:
-                replicated[path] = await self._route_to(min(addresses, key=context.settings.locality.distance))
+    async def _holder_of(self, status: _Status, offset: int) -> _Route | None:
+        """Return one of the nearest workers that have the block at an offset, and the same one next time."""
+        file = status.parsed or status.parse()
+        if offset < 0:
+            offset = max(0, file.length + offset)
+        if offset >= file.length or not file.blocks:
+            return None
+        if (index := offset // file.block_size_bytes) not in status.holders:
+            workers = (
+                self.live.get(one.address) for block in file.blocks[index : index + 1] for one in block.locations
+            )
+            addresses = [worker.address for worker in workers if worker and worker.holds_leases]
+            self._context.chance.shuffle(addresses)
+            nearest = min(addresses, key=self._context.settings.locality.distance, default=None)
+            status.holders[index] = None if nearest is None else await self._route_to(nearest)
+        return status.holders[index]
 
     # --- workers that do not answer at once -------------------------------------------------------------------------
 
@@ -324,20 +340,6 @@ class Hits:
         task = quiet_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-
-
-async def _data_of(link: ReadLink) -> bytes:
-    """Return the range of a reply whose first head has arrived. It is nearly always one frame, and then not copied."""
-    data = b""
-    while True:
-        if link.left_bytes:
-            content = blank(link.left_bytes)
-            await link.fill(content.getbuffer())
-            data += content.getvalue()
-        if link.marks & LAST:
-            return data
-        if len(data) > DATA_BYTES_MAX or not await link.next_frame():
-            raise LinkFailed("The worker has not sent the range that was requested.")
 
 
 def _claims(workers: list[WorkerInfo]) -> set[tuple[WorkerAddress, int]]:

@@ -99,6 +99,26 @@ def test_a_hit_stays_in_its_thread(fs, read, requests, calls_max, monkeypatch):
     assert calls <= calls_max
 
 
+def test_a_hot_file_is_asked_for_where_its_ranges_are(tmp_path):
+    """Most ranges of a large file are not at the worker of its path, and would take a second round trip."""
+    content, in_turns = FILES[LARGE][: 2 * MB], "alluxio.client.block.policy.RoundRobinPolicy"
+    with (
+        cluster.running(tmp_path, workers=2) as two,
+        two.file_system(**REMOTE, user_block_write_location_policy_class=in_turns) as fs,
+    ):
+        wait_until(lambda: len(fs.workers()) == 2)
+        fs.write_bytes(LARGE, content, recursive=True, write_type="MUST_CACHE", block_size_bytes=MB)
+        assert len({block.locations[0].address for block in fs.get_status(LARGE).blocks}) == 2
+
+        def latest_ranges():
+            hits = [fs._run(fs._core.context.hits.look_up(LARGE, 0, offset, 10)) for offset in (0, -10) * 100]
+            return [hit and hit.data for hit in hits[-2:]]
+
+        wait_until(lambda: latest_ranges() == [content[:10], content[-10:]], 60)
+        fs.delete(LARGE)
+        assert latest_ranges() == [None, None]
+
+
 def test_a_reader_beside_the_worker_keeps_its_short_circuit(site, monkeypatch):
     monkeypatch.setattr(read_link, "_LATE_MS", 10_000)
     with site.file_system() as fs:

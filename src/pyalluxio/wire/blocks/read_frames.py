@@ -14,7 +14,8 @@ a thread can use it without a lock, and TCP alone paces a long reply.
     STOP       none                                 none; ends the reply that is under way, if any, after a whole frame
 
 A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
-from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block.
+from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block and fits into
+one frame; a length of 0 asks for the status alone.
 
 The data of a frame consists of *runs*: the first has the length that the head names, and the others are spans. The head
 has the checksum that the first run continues, and the one at the end of each run. These are the checksums that a worker

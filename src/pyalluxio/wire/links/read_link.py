@@ -18,6 +18,7 @@ from google_crc32c import extend
 
 from pyalluxio.errors import DeadlineExceeded, Status, Unavailable, from_status
 from pyalluxio.wire.blocks import read_frames
+from pyalluxio.wire.blocks.buffers import blank
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FIRST_SUM, HEAD, LAST, MISS, PREFACE, TEXT_BYTES_MAX
 from pyalluxio.wire.links.socket_waits import SocketWaits
@@ -26,6 +27,7 @@ from pyalluxio.wire.links.socket_waits import SocketWaits
 LATE_S = 0.01
 _LATE_MS = int(LATE_S * 1000)
 _NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+_STATUS_COUNT = len(Status)
 _NOTHING = memoryview(b"")
 
 WhenLate = Callable[[], AbstractContextManager[object]]
@@ -90,7 +92,7 @@ class ReadLink:
         await self._receive(self._head)
         fields = self._sums = HEAD.unpack(self._head)
         code, marks, text_bytes, data_bytes, self._run_bytes, self.file_bytes, self.stamp, self._crc = fields[:8]
-        if text_bytes > TEXT_BYTES_MAX or data_bytes > DATA_BYTES_MAX or len(Status) <= code < MISS:
+        if text_bytes > TEXT_BYTES_MAX or data_bytes > DATA_BYTES_MAX or _STATUS_COUNT <= code < MISS:
             raise self._failed("its reply is invalid")
         self.marks, self.left_bytes, self._sum_index, self.text = marks, data_bytes, FIRST_SUM + 1, b""
         if text_bytes:
@@ -134,6 +136,14 @@ class ReadLink:
         self.left_bytes, self._run_bytes, self._crc, self._rest = left_bytes - start, SPAN_BYTES, 0, rest
         self._is_between_replies = bool(self.marks & LAST) and start == left_bytes
         return count
+
+    async def whole_frame(self) -> bytes:
+        """Return the data of a reply's only frame, after `next_frame`. Raises as `fill`."""
+        if not self.marks & LAST:
+            raise self._failed("its reply is invalid")
+        content = blank(self.left_bytes)
+        await self.fill(content.getbuffer())
+        return content.getvalue()
 
     async def finish(self, *, stops: bool) -> None:
         """Wait for the end of the reply, and drop its bytes. With `stops` the worker ends it early."""
