@@ -95,7 +95,7 @@ class BlockMasterOptions(Struct, frozen=True):
     lease_count_max: int = 25
     lease_ttl_ms: int = 60_000
     register_stream_timeout_ms: int = 600_000
-    grants_read_leases: bool = False
+    grants_read_leases: bool = True
 
     @classmethod
     def of(cls, conf: Configuration) -> BlockMasterOptions:

@@ -45,7 +45,7 @@ QUEUED_MAX = 4096  # for one worker; walks wait at half of it
 CHANGED_MAX = 100_000
 RECENT_MAX = 20_000
 RECENT_S = 0.5
-COLLECT_S = 0.5  # changes wait for others, unless a reader misses a path or a load ends
+COLLECT_S = 0.5  # changes wait for others, unless a load ends
 UPKEEP_S = 1.0
 # A tree may be far larger than what is read of it, so misses pay for its walk.
 PATHS_PER_MISS = 1000
@@ -90,6 +90,7 @@ class Supply:
         self._recalls = recalls
         self._now_s = master.clock.monotonic_s
         self._loading: list[str] = []
+        self._is_collecting = self._are_changes_due = False
         self.reset()
 
     def reset(self) -> None:
@@ -143,9 +144,14 @@ class Supply:
             self._changed.update(dict.fromkeys(map(file_id_of_block, block_ids), True))
 
     def _has_room(self) -> bool:
-        if not self._changed:
-            asyncio.get_running_loop().call_later(COLLECT_S, self.resume)
+        if not self._is_collecting:
+            self._is_collecting = True
+            asyncio.get_running_loop().call_later(COLLECT_S, self._end_collecting)
         return len(self._changed) < CHANGED_MAX
+
+    def _end_collecting(self) -> None:
+        self._is_collecting, self._are_changes_due = False, True
+        self.resume()
 
     def listed(self, folder: str, span: Span, recursive: bool) -> None:
         """Pass a listing on. Its differences were recalled, so it confirms whatever the holders have in its span."""
@@ -194,7 +200,9 @@ class Supply:
                 if self._are_owners_old or self._now_s() >= upkeep_s:
                     upkeep_s = self._now_s() + UPKEEP_S
                     await self._upkeep()
-                await self._follow_changes()
+                if self._are_changes_due or self._loaded:
+                    self._are_changes_due = False
+                    await self._follow_changes()
                 await self._count_misses()
                 await self._walk()
                 await self._journal_leases()
@@ -282,7 +290,8 @@ class Supply:
         if inode.is_directory or self.demand.tree_of(path) is None:
             is_demand = not inode.is_directory
         else:  # a walk helps neither another worker than the path's, nor a reader that has only just cached the file
-            is_demand = self.owners.of(path) == worker_id and now_s > self._offered_s.get(path, -math.inf) + RECENT_S
+            is_new = self._changed.get(inode.id) or now_s <= self._offered_s.get(path, -math.inf) + RECENT_S
+            is_demand = self.owners.of(path) == worker_id and not is_new
         if is_demand:
             under_way = [walk for top in upwards(path) if (walk := self._walks.get(top)) and walk.stack]
             for walk in under_way:
