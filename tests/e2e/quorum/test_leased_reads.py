@@ -76,7 +76,7 @@ async def test_no_read_misses_an_acknowledged_change(tmp_path: Path) -> None:
         stack.callback(end, servers.workers)
         for process_count in ("2", "1", "1"):
             port = servers.add_worker({PROCESSES: process_count}).properties["alluxio.worker.rpc.port"]
-            channels.append(Channel(f"{HOST}:{port}", ChannelOptions(user="ann")))
+            channels.append(Channel(f"{HOST}:{port}", ChannelOptions(user="ann", extra=quorum.QUICK_RECONNECT)))
             stack.push_async_callback(channels[-1].close)
         writer = await stack.enter_async_context(
             await AsyncFileSystem.connect(properties=masters.client | WRITER | REMOTE)

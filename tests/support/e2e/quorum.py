@@ -25,7 +25,7 @@ PROBE_INTERVAL_S = 0.005
 # More unanswered probes of one master say nothing that these do not.
 PROBES_MAX = 40
 _STATUS = method("alluxio.grpc.file.FileSystemMasterClientService", "GetStatus")
-_QUICK = (("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 100))
+QUICK_RECONNECT = (("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 100))
 
 
 # A busy machine must not hold elections of its own in the middle of a test. That a leader died is seen at once all the
@@ -162,7 +162,7 @@ class Gap:
 async def probing(addresses: Sequence[str]) -> AsyncIterator[Gap]:
     """Measure during the block."""
     gap = Gap()
-    channels = [Channel(address, ChannelOptions(user="root", extra=_QUICK)) for address in addresses]
+    channels = [Channel(address, ChannelOptions(user="root", extra=QUICK_RECONNECT)) for address in addresses]
     asked: dict[str, set[asyncio.Task[None]]] = {channel.address: set() for channel in channels}
 
     async def probe() -> None:
