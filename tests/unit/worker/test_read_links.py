@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import ssl
 import sys
 import tempfile
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, closing
 from pathlib import Path
 from typing import Any
 
@@ -19,16 +20,22 @@ import pytest
 from pyalluxio import system_calls
 from pyalluxio.errors import AccessDenied, AlluxioError, BlockDoesNotExist, OutOfSpace, Status
 from pyalluxio.ids import block_id
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.blocks import read_frames as frames
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, PIECE_BYTES, SPAN_BYTES
 from pyalluxio.wire.blocks.read_frames import CACHED_ONLY, CHECKED, HAS_RANGE, LAST, MISS
-from pyalluxio.wire.server import read_port
+from pyalluxio.wire.gen import sasl_pb2
+from pyalluxio.wire.links import call_frames
+from pyalluxio.wire.server import direct_port, read_port
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.hits import hit_log, replies
 from pyalluxio.worker.leases.table import Leased
 from pyalluxio.worker.serving.link import Link
+from tests.support.certificates import Authority
+from tests.support.configuration import conf_of
 from tests.support.waiting import until
 from tests.support.worker.damage import flip
 from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
@@ -55,7 +62,8 @@ class Site:
         self._ending = ending
 
     async def connect(self, *, greets: bool = True) -> RawLink:
-        link = await RawLink.connect(self.offer.port)
+        tls = self.worker.channel.options.tls
+        link = await RawLink.connect(self.offer.port, files_of(tls).read().client if tls else None)
         self._ending.callback(link.close)
         assert not greets or (await link.greet(self.worker.channel.channel_id, self.offer.secret)).code == frames.OK
         return link
@@ -399,6 +407,25 @@ async def test_a_long_reply_ends_with_its_right_but_outlasts_its_file(
     assert (reply.code, first + reply.data == LONG) == (code, code is Status.OK)
 
 
+async def test_tls_demands_a_certificate_and_bounds_its_memory(start: Start, tmp_path: Path) -> None:
+    """Encrypted frames wait in memory, unlike those that are sent from a file."""
+    authority = Authority(tmp_path)
+    conf = conf_of(authority.issue("node", "127.0.0.1").properties(mutual=True), role="worker")
+    site = await start(options=ServerOptions(tls=Tls.of_server(conf, "127.0.0.1"), is_fair=True))
+    first, budget = await site.rest_in_long_reply(), site.worker.server.budget
+    await until(lambda: budget.reply_bytes)
+    assert budget.reply_bytes < 2 * frames.DATA_BYTES_MAX
+    assert first + (await site.link.reply()).data == LONG
+    assert await site.link.read(A, 7, 70_000, CACHED_ONLY) == LONG[7:70_007]
+    assert budget.reply_bytes == 0
+    for context in (None, ssl.create_default_context(cafile=authority.file)):
+        with (
+            pytest.raises((asyncio.IncompleteReadError, ConnectionError, ssl.SSLError)),
+            closing(await RawLink.connect(site.offer.port, context)) as link,
+        ):
+            await link.greet(site.worker.channel.channel_id, site.offer.secret)
+
+
 # --- limits ---------------------------------------------------------------------------------------------------------
 
 
@@ -437,6 +464,37 @@ async def test_idle_links_make_room_and_busy_ones_do_not(start: Start, monkeypat
     further = await site.connect(greets=False)
     assert (await further.greet(site.worker.channel.channel_id, site.offer.secret)).code == Status.UNAVAILABLE
     assert first + (await site.link.reply()).data == LONG
+
+
+async def test_a_full_direct_port_still_takes_read_links(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A job has more processes than that port has places."""
+    monkeypatch.setattr(direct_port, "LINKS_MAX", 1)
+    site = await start(options=ServerOptions())
+    await site.blocks.put(A, SMALL)
+    greeting = sasl_pb2.SaslMessage(clientId=site.worker.channel.channel_id, directSecret=site.offer.secret)
+    async with AsyncExitStack() as ending:
+        for status in (Status.OK, Status.UNAVAILABLE):
+            reader, writer = await asyncio.open_connection("127.0.0.1", site.offer.port)
+            ending.callback(writer.close)
+            writer.write(call_frames.frame(0, call_frames.GREETING, greeting.SerializeToString()))
+            assert (await call_frames.FRAMING.read(reader.readexactly, 1000))[1] == status
+        assert await (await site.connect()).read(A, 0, 10) == SMALL[:10]
+
+
+async def test_a_user_with_many_requests_lets_another_in(start: Start) -> None:
+    site = await start()
+    await site.blocks.put(A, SMALL)
+    site.worker.server.registry.register("other", Identity("bob", "bob"), 0)
+    other = await site.connect(greets=False)
+    await other.greet("other", site.offer.secret)
+    await other.read(A, 0, 1)
+    users, answer = list[str](), site.port.answer
+    site.port.answer = lambda link, *request: users.append(link.identity.user) or answer(link, *request)  # type: ignore[func-returns-value]
+    site.link.writer.write(frames.request(frames.BLOCK, 0, A, 1, 1) * 500)
+    await site.link.reply()
+    await other.read(A, 0, 1)
+    await until(lambda: len(users) == 501)
+    assert users[-1] == "tester"
 
 
 async def test_silent_and_stuck_clients_are_disconnected(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,8 @@ Rule 2: a request is answered in the step that has read it. Only a reply that ha
 Rule 3: bytes that wait in memory count in the server's `Budget`. Those that wait in a file cost nothing.
 Rule 4: at the limit, a new link replaces the one that has been idle longest. If all are busy, its client uses gRPC.
 Rule 5: a link ends when it has neither sent nor taken anything for the idle time of the server's connections.
-Rule 6: with fair queueing, each request and each further frame waits for its user's turn.
+Rule 6: with fair queueing, each request and each further frame waits for its user's turn, and a handshake for that of
+        its host.
 """
 
 from __future__ import annotations
@@ -134,7 +135,10 @@ class ReadLink:
     is_busy     a request waits for its turn, or its reply has a task
     is_stopped  the client wants no further frames of this reply
     may_rest    returns whether the client of this reply may still pause
+    call        of the reply that has a task
     """
+
+    call: Call
 
     def __init__(self, port: ReadPort, connection: socket.socket) -> None:
         self.identity = ANONYMOUS
@@ -156,7 +160,7 @@ class ReadLink:
         self._account = Account(port.budget)
         self._account.wake = self._wake.set
         self._account.on_evicted = lambda error: self.drop(str(error))
-        port.loop.add_reader(self._descriptor, self._receive)
+        self._listen()
         try:
             connection.setblocking(False)
             # That of the direct port would also disconnect a reader that pauses with a full window.
@@ -194,6 +198,24 @@ class ReadLink:
             port.loop.call_soon(self._task.cancel)  # a task that has not begun would end without cleaning up
 
     # --- requests ---------------------------------------------------------------------------------------------------
+
+    def _listen(self) -> None:
+        if self._descriptor >= 0:
+            is_paced = not self.channel_id and self._port.contexts is not None and self._port.turns is not None
+            self._port.loop.add_reader(self._descriptor, self._await_turn_of_host if is_paced else self._receive)
+
+    def _await_turn_of_host(self) -> None:
+        assert self._port.dispatcher.shares is not None, "see `_listen`"
+        share = self._port.dispatcher.shares.of_host(self)
+
+        def receive() -> None:
+            began_s = now_s()
+            self._receive()
+            share.charge(now_s() - began_s)
+            self._listen()
+
+        self._port.loop.remove_reader(self._descriptor)
+        share.wait(receive)
 
     def _receive(self) -> None:
         try:
@@ -286,6 +308,7 @@ class ReadLink:
             self._leave_login = port.gate.registry.when_ended(channel_id, self._login_ended)
             self.identity, self.channel_id = identity, channel_id
             self._account.user = "" if port.turns is None else identity.user
+            self._listen()
             self.send(read_frames.head(LAST))
 
     def _login_ended(self, error: AlluxioError) -> None:

@@ -123,7 +123,7 @@ class ReadFile:
             raise OutOfRange(f"{self.path} ended at {size}; {offset + length} bytes were expected.")
 
 
-def response_with(data: bytes, *, is_summed: bool) -> bytes:
+def response_with(data: bytes | memoryview, *, is_summed: bool) -> bytes:
     """Return a ReadResponse with `data`, and with its checksum if `is_summed`."""
     return read_response(data, read_response_trailer(chunk_checksum(data)) if is_summed else b"")
 

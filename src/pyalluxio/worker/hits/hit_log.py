@@ -38,8 +38,9 @@ RING_BYTES: Final = 2 << 20
 # Beyond this, about 10,000 hits, reads wait for the main process. The rest is for the ends of the replies under way.
 UNREAD_BYTES_MAX = 512 << 10
 UNDER_WAY_MAX: Final = 16_384
-# Between two batches, and after an empty one.
-BATCH_S, IDLE_S = 0.05, 0.25
+# The pause between two batches aims at so many records, which take about 2 ms.
+BATCH_RECORDS: Final = 200
+BUSY_S, IDLE_S = 0.002, 0.2
 
 _WORDS_BYTES: Final = 16
 _COUNT_MASK: Final = 0xFFFF_FFFF
@@ -116,7 +117,7 @@ class HitCounter:
         self._reads = reads
         self._metrics = metrics
         self._logs: dict[HitLog, dict[int, _Reply]] = {}
-        self._is_busy = False
+        self._record_count = 0  # since the last pause began
         blocks.count_hits = metrics.count_hits = self.count
 
     @contextmanager
@@ -136,16 +137,18 @@ class HitCounter:
             os.close(descriptor)
 
     async def run(self) -> None:
+        pause_s = IDLE_S
         while True:
+            self._record_count = 0
+            await asyncio.sleep(pause_s)
             self.count()
-            was_busy, self._is_busy = self._is_busy, False
-            await asyncio.sleep(BATCH_S if was_busy else IDLE_S)
+            pause_s = min(max(BUSY_S, pause_s * BATCH_RECORDS / (self._record_count or 1)), 2 * pause_s, IDLE_S)
 
     def count(self) -> None:
         """Count all hits until now."""
         for log, replies in self._logs.items():
             if records := log.take():
-                self._is_busy = True
+                self._record_count += len(records)
                 self._count(records, replies)
 
     def _count(self, records: list[list[Any]], replies: dict[int, _Reply]) -> None:

@@ -10,6 +10,7 @@ Rule 4: in secure mode the main process says until when a user may read a file. 
 
 from __future__ import annotations
 
+import asyncio
 import math
 import os
 import time
@@ -42,6 +43,7 @@ from pyalluxio.worker.rpc.sending import FileRange, Source, check_request
 RIGHTS_MAX: Final = 20_000
 # A long reply looks at its reader's right so often.
 RECHECK_S = 1.0
+LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
 _EMPTY: Final = frames.head(LAST)
@@ -245,7 +247,7 @@ class Replies:
         finally:
             if position < end:
                 self._log.add((SENT, number, position - begin))
-            self._log.end(number)
+            self._unlock(link, number)
         return True
 
     async def _send_rest(self, link: ReadLink, block: CachedBlock, position: int, end: int) -> None:
@@ -255,12 +257,16 @@ class Replies:
             await _finish_frame(link, block, position, end)
         finally:
             self._cached.close(block)
-            self._log.end(number)
+            self._unlock(link, number)
 
     def _lock(self, link: ReadLink, block: CachedBlock, begin: int, end: int, may_cache: bool) -> int:
         """Apply rule 3, and return the number of the reply in the log."""
         link.may_rest = lambda: self._cached.index.find(block.block_id) != 0
         return self._log.begin(link.identity.user, block.block_id, block.length_bytes, begin, end, may_cache)
+
+    def _unlock(self, link: ReadLink, number: int) -> None:
+        link.may_rest = None
+        self._log.end(number)
 
     # --- other bytes ------------------------------------------------------------------------------------------------
 
@@ -270,7 +276,7 @@ class Replies:
         request.chunk_size, request.wantsChunkChecksums = await link.until_memory(), False
         left_bytes, finishes, due_s = request.length, _awaits_commit(request), self._next_check_s()
         last: Bytes = b""
-        async with self._main.opened(link.call, request, finishes=finishes) as source:
+        async with self._main.opened(link.call, request, finishes=finishes) as source, _lingering():
             while response := await source.response(request.chunk_size, is_summed=False):
                 data = data_and_checksum(response)[0]
                 if not (left_bytes := left_bytes - len(data)):
@@ -307,7 +313,8 @@ class Replies:
                 return None
             if not block.is_warm(begin, end):
                 return None
-            data = block.checksums.pread(block.descriptor, length, begin)
+            first, last = block.checksums.pieces_around(begin, end)
+            data = memoryview(block.checksums.pread(block.descriptor, last - first, first))[begin - first : end - first]
         except (NeedsDisk, Mismatch, OSError):
             return None
         finally:
@@ -376,6 +383,16 @@ def _awaits_commit(request: Any) -> bool:
     scheme, has_scheme, _ = options.ufs_path.partition("://")
     is_bucket = has_scheme and scheme not in ("file", "hdfs")
     return bool(request.length > SMALL_BLOCK_BYTES_MAX or (request.length >= options.block_size and not is_bucket))
+
+
+@asynccontextmanager
+async def _lingering() -> AsyncIterator[None]:
+    """Delay a cancellation. Its reader may just have asked for the same pages on a link to another process."""
+    try:
+        yield
+    except asyncio.CancelledError:
+        await asyncio.sleep(LINGER_S)
+        raise
 
 
 def _frame_end(position: int, end: int, bytes_max: int) -> int:

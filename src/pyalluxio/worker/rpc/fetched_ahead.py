@@ -128,6 +128,7 @@ class FetchedAhead:
         if in_memory is None and (not may_cache or store.committed(block_id) or self._fetches.is_loading(block_id)):
             return
         user, is_ahead = current_user(), in_memory is None
+        self._fetches.blocks.count_hits()
         store.note_read(block_id, length, begin, end, may_cache=may_cache, user=user, ufs_path=path, is_ahead=is_ahead)
         metrics.active_reads += 1
         try:
