@@ -10,9 +10,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import lru_cache, partial
 from typing import TypeVar
 
+from msgspec import Struct
+
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated, Unavailable
-from pyalluxio.obs.request_id import Named, current_request
+from pyalluxio.obs.request_id import current_request
 from pyalluxio.proxy import credentials, signatures
 from pyalluxio.proxy.access import Guard
 from pyalluxio.proxy.access_keys import KEYS_FILE, AccessKeys
@@ -36,6 +38,12 @@ LIVE, READY = "/health/live", "/health/ready"
 READY_WITHIN_S = 3.0
 HOSTS_KEPT = 64
 _FILE_CALLS = (calls.PATHS, calls.STREAMS)
+
+
+class _Named(Struct, gc=False):
+    """A request in the log. Tasks inherit it, and must not keep its connection alive."""
+
+    request_id: str
 
 
 class Application:
@@ -67,7 +75,7 @@ class Application:
 
     async def answer(self, exchange: Exchange) -> None:
         """Answer a request, also if it fails."""
-        current_request.set(Named(exchange.request_id))
+        current_request.set(_Named(exchange.request_id))
         exchange.host_bucket, is_own_host = self._meaning_of_host(exchange.headers.get("host", "localhost"))
         path = _own_path(exchange)
         try:

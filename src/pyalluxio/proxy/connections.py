@@ -196,18 +196,19 @@ class _Connection(PatientProtocol):
         self._url += part
 
     def on_header(self, raw_name: bytes, raw_value: bytes) -> None:
-        headers, name, value = (
-            self._headers,
-            raw_name.decode("latin-1").lower(),
-            raw_value.decode("latin-1").strip(" \t"),
-        )
+        headers, name = self._headers, raw_name.decode().lower()
+        value = raw_value.decode("latin-1").strip(" \t")
         headers[name] = f"{headers[name]},{value}" if name in headers else value
 
     def on_headers_complete(self) -> None:
-        parser, url = self._parser, httptools.parse_url(self._url)
-        query = url.query.decode("latin-1") if url.query else ""
-        exchange = Exchange(self, parser.get_method().decode(), url.path.decode("ascii"), query, self._headers)
-        exchange.keeps_alive = parser.should_keep_alive() and parser.get_http_version() != "1.0"
+        parser, headers, target = self._parser, self._headers, self._url.decode("latin-1")
+        if target[0] != "/" or "#" in target or not target.isascii():
+            url = httptools.parse_url(self._url)
+            target = f"{url.path.decode('ascii')}?{(url.query or b'').decode('latin-1')}"
+        path, _, query = target.partition("?")
+        exchange = Exchange(self, parser.get_method().decode(), path, query, headers)
+        if not parser.should_keep_alive() or ("connection" in headers and parser.get_http_version() == "1.0"):
+            exchange.keeps_alive = False
         self._url, self._headers, self._held_bytes = b"", {}, 0
         self._exchanges.append(exchange)
         self._slot.busy()

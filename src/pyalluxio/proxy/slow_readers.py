@@ -99,6 +99,7 @@ class _ClosedWhenSent:
         self._transport = transport
         self._protocol = protocol
         self._is_closing = False
+        self.writelines = transport.writelines
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._transport, name)

@@ -41,9 +41,7 @@ class Address(NamedTuple):
     @property
     def path(self) -> str | None:
         """The file, or for a key that ends with a slash the directory; None if there can be none. Raises Refusal."""
-        bucket_path, below = _path_of_bucket(self.bucket), self.key.removesuffix("/")
-        is_valid = len(below) <= paths.CHARACTERS_MAX // 2 and not problem_of(below.split("/"))
-        return f"{bucket_path}/{below}" if is_valid else None
+        return _path_of_key(self.bucket, self.key)
 
     @property
     def new_path(self) -> str:
@@ -66,6 +64,13 @@ def _path_of_bucket(bucket: str) -> str:
     if why or "/" in bucket:
         raise Refusal("InvalidBucketName", f"Invalid bucket name {bucket[:80]!r}: {why or 'it has a slash'}.")
     return "/" + "/".join(names)
+
+
+@lru_cache(maxsize=64)  # for the ranges of an object
+def _path_of_key(bucket: str, key: str) -> str | None:
+    bucket_path, below = _path_of_bucket(bucket), key.removesuffix("/")
+    is_valid = len(below) <= paths.CHARACTERS_MAX // 2 and not problem_of(below.split("/"))
+    return f"{bucket_path}/{below}" if is_valid else None
 
 
 def require_short_names(path: str, code: str) -> None:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from functools import cache
-from operator import methodcaller
+from functools import cache, lru_cache
 
 from pyalluxio.proxy.exchange import Exchange
 from pyalluxio.proxy.refusal import Refusal
@@ -63,29 +62,41 @@ _UNSUPPORTED_HEADERS = (
     "x-amz-write-offset-bytes",
     "x-amz-rename-source",
 )
-_is_unsupported = methodcaller("startswith", _UNSUPPORTED_HEADERS)
+_OBJECT_LOCK = "x-amz-bucket-object-lock-enabled"
 
 
 def of(exchange: Exchange, address: Address) -> Operation:
     """Return the operation. Raises Refusal."""
-    method, query = exchange.method, exchange.query
-    selectors = sorted(name for name in query if not _is_option(name, method)) if query else []
+    query, headers = exchange.query, exchange.headers
+    operation, unsupported = _of_names(
+        exchange.method, not address.bucket, not address.key, tuple(query), tuple(headers)
+    )
+    if operation is None:
+        raise Refusal("MethodNotAllowed", f"{exchange.method} is not supported for {exchange.raw_path[:80]}.")
+    if query and query.get("versionId", "null") != "null":
+        raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
+    if _OBJECT_LOCK in headers and headers[_OBJECT_LOCK].lower() == "true":
+        unsupported = _OBJECT_LOCK
+    if unsupported is not None:
+        raise Refusal("NotImplemented", f"The header {unsupported} is not supported by this proxy: leave it out.")
+    return operation
+
+
+@lru_cache(maxsize=32)
+def _of_names(
+    method: str, lacks_bucket: bool, lacks_key: bool, parameters: tuple[str, ...], headers: tuple[str, ...]
+) -> tuple[Operation | None, str | None]:
+    """Return the operation, and a header that is not supported. A client sends the same names again and again."""
+    selectors = sorted(name for name in parameters if not _is_option(name, method))
     if method == "PUT" and selectors == ["partNumber", "uploadId"]:
         selectors = ["uploadId"]
-    table = _OF_OBJECT if address.key else _OF_BUCKET if address.bucket else _OF_SERVICE
+    table = _OF_OBJECT if not lacks_key else _OF_SERVICE if lacks_bucket else _OF_BUCKET
     operation = table.get((method, "&".join(selectors)))
     if operation is None and selectors:
         raise Refusal("NotImplemented", f"{method} with ?{'&'.join(selectors)[:80]} is not supported by this proxy.")
-    if operation is None:
-        raise Refusal("MethodNotAllowed", f"{method} is not supported for {exchange.raw_path[:80]}.")
-    if query.get("versionId", "null") != "null":
-        raise Refusal("NoSuchVersion", "Objects have no versions here: leave versionId out.")
-    unsupported = next(filter(_is_unsupported, exchange.headers), None)
-    if exchange.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true":
-        unsupported = "x-amz-bucket-object-lock-enabled"
-    if unsupported is not None:
-        raise Refusal("NotImplemented", f"The header {unsupported} is not supported by this proxy: leave it out.")
-    return copying.copy if operation is writing.put and copying.SOURCE in exchange.headers else operation
+    if operation is writing.put and copying.SOURCE in headers:
+        operation = copying.copy
+    return operation, next((name for name in headers if name.startswith(_UNSUPPORTED_HEADERS)), None)
 
 
 @cache

@@ -19,7 +19,7 @@ from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents
 from pyalluxio.proxy.s3.conditions import AskedRange, Verdict
 from pyalluxio.proxy.s3.request import Request
-from pyalluxio.ufs.attributes import CONTENT_TYPE, HEADERS, KEPT_HEADERS, TAGS, is_header_value
+from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
 from pyalluxio.wire.blocks.read_frames import (
     DATA_BYTES_MAX,
     KEEPS_ACCESS_TIME,
@@ -33,6 +33,12 @@ ATTEMPTS_MAX = 5
 # With one of these, only the status shows which bytes are needed, and often none are.
 _REVALIDATIONS = frozenset({"if-none-match", "if-modified-since", "if-range"})
 _CONDITIONS = _REVALIDATIONS | {"if-match", "if-unmodified-since"}
+VERSIONS_KEPT = 256
+
+# The ETag, the time of the last change in ms, the header lines with these two, and the stored attributes.
+_Description = tuple[str, int, str, tuple[bytes | None, ...]]
+# Of objects that are read in ranges, by the stamp of their status.
+_described: dict[int, _Description] = {}
 
 
 async def get(request: Request) -> None:
@@ -69,14 +75,13 @@ def _question(headers: Mapping[str, str], asked: AskedRange | None) -> tuple[int
 
 async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | None) -> None:
     exchange = request.exchange
-    if isinstance(version, Hit):  # converting its whole status would take longer than the rest of this function
-        message, length, data = version.message, version.length, version.data
-        xattr, modified_ms = message.xattr, message.lastModificationTimeMs
-        etag = attributes.etag(xattr.get(attributes.ETAG) or b"", message.fileId, length)
+    if isinstance(version, Hit):
+        length, data = version.length, version.data
+        description = _described.get(version.stamp) or _describe_hit(version, is_kept=asked is not None)
     else:
         length, data = 0 if version.is_directory else version.length, None
-        xattr, modified_ms, etag = version.xattr, version.last_modification_time_ms, attributes.etag_of(version)
-    lines = f'etag: "{etag}"\r\nlast-modified: {documents.http_time(modified_ms)}\r\n'
+        description = _describe(attributes.etag_of(version), version.last_modification_time_ms, version.xattr)
+    etag, modified_ms, lines, stored = description
     if not _CONDITIONS.isdisjoint(exchange.headers):
         verdict = conditions.verdict(exchange.headers, etag, modified_ms)
         if verdict is Verdict.FAILED:
@@ -85,8 +90,7 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
             exchange.begin(304, lines, 0)
             await exchange.send(b"", is_last=True)
             return
-    overrides = _overrides(exchange.query) if exchange.query else ()
-    lines += _attribute_lines(xattr.get(CONTENT_TYPE), xattr.get(HEADERS), xattr.get(TAGS), overrides)
+    lines += _attribute_lines(stored, _overrides(exchange.query) if exchange.query else ())
     if "partNumber" in exchange.query:
         part = _only_part(request, length)
     else:
@@ -102,12 +106,27 @@ async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | N
         await exchange.send_all(code, lines, file_content.views(request.fs, status, start, end), end - start)
 
 
+def _describe_hit(hit: Hit, *, is_kept: bool) -> _Description:
+    message = hit.message  # converting it to a status would take longer than all the rest
+    xattr = message.xattr
+    etag = attributes.etag(xattr.get(attributes.ETAG) or b"", message.fileId, hit.length)
+    description = _describe(etag, message.lastModificationTimeMs, xattr)
+    if is_kept:
+        if len(_described) >= VERSIONS_KEPT:
+            _described.clear()
+        _described[hit.stamp] = description
+    return description
+
+
+def _describe(etag: str, modified_ms: int, xattr: Mapping[str, bytes]) -> _Description:
+    lines = f'etag: "{etag}"\r\nlast-modified: {documents.http_time(modified_ms)}\r\n'
+    return etag, modified_ms, lines, tuple(map(xattr.get, OF_OBJECT))
+
+
 @lru_cache(maxsize=64)
-def _attribute_lines(
-    content_type: bytes | None, kept: bytes | None, tags: bytes | None, overrides: tuple[tuple[str, str], ...]
-) -> str:
+def _attribute_lines(stored: tuple[bytes | None, ...], overrides: tuple[tuple[str, str], ...]) -> str:
     """Return the headers that do not depend on an object's content. Most objects of a data set have the same."""
-    headers = attributes.headers_of({CONTENT_TYPE: content_type or b"", HEADERS: kept or b"", TAGS: tags or b""})
+    headers = attributes.headers_of({name: value for name, value in zip(OF_OBJECT, stored, strict=True) if value})
     # An object is a user's text: a browser must not run it as a page of this address, which also has other calls.
     return header_lines(headers | dict(overrides) | {"accept-ranges": "bytes", "content-security-policy": "sandbox"})
 

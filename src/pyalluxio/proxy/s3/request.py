@@ -6,9 +6,10 @@ import asyncio
 import logging
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
+
+from msgspec import Struct
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
@@ -31,8 +32,7 @@ BLANK_EVERY_S = 10.0
 NUMBER_MAX = (1 << 31) - 1
 
 
-@dataclass(slots=True)
-class Request:
+class Request(Struct):
     """What an operation works with; `fs` acts as `user`.
 
     may_use_parts  workers let `fs` use the blocks of parts, which belong to the proxy: not if it has the user's token
