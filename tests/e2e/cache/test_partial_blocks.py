@@ -249,6 +249,7 @@ def test_a_mapped_model(site: Site, in_mount: Opener) -> None:
     def load(*layers: int) -> None:
         with in_mount(MODEL) as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapped:
             assert mapped[:HEADER_BYTES] == site.model[:HEADER_BYTES]
+            os.pread(file.fileno(), 1, 4 * MB - 1)  # waits for the rest of that fault's reads
             for begin in (HEADER_BYTES + layer * LAYER_BYTES for layer in layers):
                 is_right = mapped[begin : begin + LAYER_BYTES] == site.model[begin : begin + LAYER_BYTES]
                 assert is_right
