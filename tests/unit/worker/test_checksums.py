@@ -18,12 +18,10 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.read.block_reader import (
-    HUGE_PAGES_FROM_BYTES,
     LocalBlockReader,
     ReadRange,
     RemoteBlockReader,
     UfsBlock,
-    blank,
     get_block,
 )
 from pyalluxio.client.write.block_writer import (
@@ -39,6 +37,7 @@ from pyalluxio.client.write.block_writer import (
 from pyalluxio.errors import DataLoss, NotFound, Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.blocks import frames
+from pyalluxio.wire.blocks.buffers import HUGE_PAGES_FROM_BYTES, blank
 from pyalluxio.wire.blocks.checksums import ATTRIBUTE, FOLDER, PIECE_BYTES, SPAN_BYTES, Checksums, Mismatch
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.client.channel import ChannelOptions, Stream

@@ -97,7 +97,7 @@ def test_the_store_feeds_writes_pins_and_deletions() -> None:
         write(block, 10)
     assert read(pinned) == [100, 100, 100, 100]
     assert read(*loaded) == [50, 100, 100, 100]
-    store.curve.note_unseen(store.committed(loaded[0]), 30)  # by short circuit, or from a lease
+    store.curve.note_unseen(store.committed(loaded[0]), 30)  # by short circuit
     assert read(loaded[1]) == [25, 100, 100, 100]
     store.remove(loaded[1])
     assert read(loaded[1]) == [0, 0, 0, 0]

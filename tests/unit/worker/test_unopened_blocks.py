@@ -8,11 +8,13 @@ import random
 import resource
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from pyalluxio import system_calls
 from pyalluxio.errors import AlluxioError, NotFound, Unavailable
 from pyalluxio.ids import block_id
 from pyalluxio.ufs.local import host_mounts
@@ -28,15 +30,16 @@ DATA = random.Random(1).randbytes(100_000)
 @contextmanager
 def refusing(call: str, path: Path, number: int) -> Iterator[None]:
     """Let a function of `os` fail for one path."""
-    real = getattr(os, call)
 
-    def refuse(name: Any, *args: Any, **more: Any) -> Any:
+    def refuse(real: Any, name: Any, *args: Any, **more: Any) -> Any:
         if str(name) == str(path):
             raise OSError(number, os.strerror(number), str(name))
         return real(name, *args, **more)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(os, call, refuse)
+        patch.setattr(os, call, partial(refuse, getattr(os, call)))
+        if call == "open":
+            patch.setattr(system_calls, "open_unnoticed", partial(refuse, system_calls.open_unnoticed))
         yield
 
 
