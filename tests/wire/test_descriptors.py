@@ -45,6 +45,8 @@ ADDITIONS = {
     "alluxio.grpc.file.FileInfo": {"isVolatile": 10001, "grant": 10040, "isLoaded": 10120},
     "alluxio.grpc.block.GetBlockInfoPRequest": {"askedBlockIds": 10001, "wantsReplicaCounts": 10002},
     "alluxio.grpc.block.GetBlockInfoPResponse": {"lengths": 10001, "replicaCounts": 10002},
+    "alluxio.grpc.block.GetWorkerInfoListPOptions": {"knownVersion": 10120},
+    "alluxio.grpc.block.GetWorkerInfoListPResponse": {"version": 10120, "hasOnlyChanges": 10121, "leftIds": 10122},
     "alluxio.grpc.block.CacheRequest": {"isHot": 10001, "isForOwner": 10002, "grant": 10040},
     "alluxio.grpc.block.FreeWorkerResponse": {"freedBlocks": 10001, "onlyCopies": 10002, "blocksInUse": 10003},
     "alluxio.grpc.block.OpenLocalBlockRequest": {

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import Advice, MasterClient
     from pyalluxio.client.masters.renewals import Renewals
     from pyalluxio.client.moved_bytes import MovedBytes
+    from pyalluxio.client.policy import Policy
     from pyalluxio.client.settings import Settings
     from pyalluxio.client.silent_workers import SilentWorkers
     from pyalluxio.conf import Configuration
@@ -59,7 +60,7 @@ class Lookups(Protocol):
     async def exists(self, path: str, options: Any) -> bool: ...
     async def check_access(self, path: str, options: Any) -> None: ...
     async def file_path(self, file_id: int) -> str: ...
-    async def workers(self) -> list[WorkerInfo]: ...
+    async def workers(self, *, with_usage: bool = True) -> list[WorkerInfo]: ...
     async def advice(self, *, cluster: bool, paths: bool) -> Advice: ...
     async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]: ...
     def list_status(
@@ -110,6 +111,7 @@ class Context:
         self._channels: dict[str, Channel] = {}
         self.workers_known: list[WorkerInfo] = []
         self.has_seen_several_workers = False
+        self._knows_usage = False
         self._workers_known_at_s: float | None = None
         self._background: set[asyncio.Task[None]] = set()
         self._cleanups: set[asyncio.Future[object]] = set()
@@ -182,22 +184,26 @@ class Context:
     def _configuration_at(self, prefix: str | None) -> Configuration:
         return self._configuration if prefix is None else self._configuration.at_path(prefix)
 
-    async def workers(self, *, fresh: bool = False) -> list[WorkerInfo]:
+    async def workers(self, *, fresh: bool = False, with_usage: bool = False) -> list[WorkerInfo]:
         """Return the live workers that count, at most `workers_refresh_s` old; `fresh` asks the master.
+
+        with_usage  that age also holds for their used bytes, so the whole list travels, and not only its changes
 
         Raises:   Unavailable: none of those that were asked for is live.
         """
         now = self.clock()
-        known_at = self._workers_known_at_s
+        known_at = None if with_usage and not self._knows_usage else self._workers_known_at_s
         if fresh or not self.workers_known or known_at is None or now - known_at > self.settings.workers_refresh_s:
-            self.workers_known = self._counting(await self.lookups.workers())
+            self.workers_known = self._counting(await self.lookups.workers(with_usage=with_usage))
             self.has_seen_several_workers |= len(self.workers_known) > 1
-            self._workers_known_at_s = now
+            self._workers_known_at_s, self._knows_usage = now, with_usage
         return self.workers_known
 
-    async def answering_workers(self, failed: Collection[WorkerAddress], *, fresh: bool = False) -> list[WorkerInfo]:
+    async def answering_workers(
+        self, failed: Collection[WorkerAddress], policy: Policy, *, fresh: bool = False
+    ) -> list[WorkerInfo]:
         """Return those of `workers` that should get new work from a file for which some have failed."""
-        return self.silent.left_out(await self.workers(fresh=fresh), failed)
+        return self.silent.left_out(await self.workers(fresh=fresh, with_usage=policy.needs_usage), failed)
 
     def _counting(self, live: list[WorkerInfo]) -> list[WorkerInfo]:
         if not self._only_workers:

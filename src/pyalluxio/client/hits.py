@@ -249,7 +249,7 @@ class Hits:
             self._start(self._list_workers())
         if self._workers is None and self._tasks:
             await asyncio.wait(self._tasks, timeout=FIRST_LIST_WAIT_S)
-        if self._is_closed:
+        if self._is_closed or self._workers is context.workers_known:
             return
         workers, _ = context.workers_known, context.silent  # which is made on the loop
         self.live = {worker.address: worker for worker in workers}

@@ -386,7 +386,7 @@ class PathCalls:
 
     async def workers(self) -> list[WorkerInfo]:
         """Return the live workers, freshly fetched from the leader."""
-        return await self._context.workers(fresh=True)
+        return await self._context.workers(fresh=True, with_usage=True)
 
     # --- changing the namespace -------------------------------------------------------------------------------------
 

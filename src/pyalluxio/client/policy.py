@@ -21,7 +21,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
 from pyalluxio.client.official_hashes import by_capacity_hash, by_hash
@@ -60,6 +60,8 @@ class Locality:
 class Policy(ABC):
     """How a worker is picked for a new block; `pick` sees only workers that could hold it."""
 
+    needs_usage: ClassVar[bool] = True  # it may look at the used bytes of workers
+
     @abstractmethod
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
         """Return one of the candidates, of which there is at least one."""
@@ -75,6 +77,7 @@ class Policy(ABC):
 class LocalFirst(Policy):
     """The nearest worker; among equally near ones by chance, so that writers spread."""
 
+    needs_usage = False
     random: random.Random = field(default_factory=random.Random)
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
@@ -98,6 +101,7 @@ class Owner(LocalFirst):
 class RoundRobin(Policy):
     """One after the other, in the order of their addresses."""
 
+    needs_usage = False
     turn: int = 0
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:
@@ -119,6 +123,7 @@ class MostAvailable(Policy):
 class LocalFirstWithRoom(LocalFirst):
     """The nearest worker that has the block and `reserved_bytes` free; if none has, the nearest of all."""
 
+    needs_usage = True
     reserved_bytes: int = 0
 
     def pick_for(
@@ -133,6 +138,7 @@ class LocalFirstWithRoom(LocalFirst):
 class AnyWorker(Policy):
     """A worker by chance."""
 
+    needs_usage = False
     random: random.Random = field(default_factory=random.Random)
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:

@@ -12,11 +12,13 @@ import itertools
 import logging
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from pyalluxio.client import file_info as info
 from pyalluxio.client.masters.leader import META_MASTER, LeaderFinder, is_unreachable
 from pyalluxio.client.masters.outage import Outage, Search
+from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
@@ -545,10 +547,16 @@ class MasterClient:
         reply = await self.call(method(BLOCKS, "GetBlockInfo"), request)
         return info.block_info(reply.blockInfo)
 
-    async def workers(self) -> list[info.WorkerInfo]:
-        """Return the live workers."""
+    @cached_property
+    def _worker_list(self) -> WorkerList:
+        return WorkerList(lambda request: self.call(method(BLOCKS, "GetWorkerInfoList"), request))
+
+    async def workers(self, *, with_usage: bool = True) -> list[info.WorkerInfo]:
+        """Return the live workers; without `with_usage`, as `WorkerList` does."""
         from pyalluxio.wire.gen import block_master_pb2
 
+        if not with_usage:
+            return await self._worker_list.current()
         request = block_master_pb2.GetWorkerInfoListPOptions()
         reply = await self.call(method(BLOCKS, "GetWorkerInfoList"), request)
         return [info.worker_info(message) for message in reply.workerInfos]

@@ -155,13 +155,13 @@ class Fallback:
 
     # --- the cluster ------------------------------------------------------------------------------------------------
 
-    async def workers(self) -> list[WorkerInfo]:
+    async def workers(self, *, with_usage: bool = True) -> list[WorkerInfo]:
         async def last_known() -> list[WorkerInfo]:
             if self._context is None or not self._context.workers_known:
                 raise Unavailable("This client knows no worker yet.")
             return self._context.workers_known
 
-        return await self._either(self._master.workers, last_known)
+        return await self._either(partial(self._master.workers, with_usage=with_usage), last_known)
 
     async def mount_table(self, check_ufs: bool = True) -> dict[str, MountPoint]:
         async def fetch() -> dict[str, MountPoint]:

@@ -192,7 +192,7 @@ class FileSources(Sources):
             return LocalFileSource(self.files, read.block, read.offset)
         if context.clock() > self.expires_at_s:
             await self._refresh()
-        workers = await context.answering_workers(self.failed)
+        workers = await context.answering_workers(self.failed, settings.ufs_read_policy)
         block = self.block_at(read.block.offset)  # with the latest locations
         if read.is_window and not read.is_positioned and not self._has_workers_with_pages():
             read.end, read.is_window = block.length, False  # they were not known yet

@@ -87,7 +87,7 @@ class Placement:
         full: WorkerAddress | None = None
         restarts: Retry | None = None
         while True:
-            workers = await self._context.answering_workers(self.failed, fresh=failure is not None)
+            workers = await self._context.answering_workers(self.failed, self.policy, fresh=failure is not None)
             try:
                 excluded = self.failed.union(used)
                 address = worker_for_block(

@@ -35,6 +35,7 @@ from pyalluxio.master.blocks.partial_blocks import PartialBlocks
 from pyalluxio.master.blocks.removals import Removal, name_of
 from pyalluxio.master.blocks.report_order import Numbering
 from pyalluxio.master.blocks.unknown_blocks import UnknownBlocks
+from pyalluxio.master.blocks.worker_changes import WorkerChanges
 from pyalluxio.master.blocks.worker_facts import (
     Command,
     CommandKind,
@@ -79,6 +80,7 @@ class WorkerRegistry:
         self.unknown = UnknownBlocks()
         self.blocks = BlockLocations(self.unknown)
         self.partial = PartialBlocks()
+        self.changes = WorkerChanges()
         self._worker_timeout_ms = worker_timeout_ms
         self._deletion_timeout_ms = lost_worker_deletion_timeout_ms
         self._workers: dict[WorkerId, Worker] = {}
@@ -200,6 +202,7 @@ class WorkerRegistry:
         return worker
 
     def _move(self, worker: Worker, address: WorkerAddress) -> None:
+        self.changes.note(worker.id)
         worker.address = address
         self._see_removal(worker)
         for location in worker.all_locations:
@@ -291,6 +294,7 @@ class WorkerRegistry:
         worker.version, worker.revision, worker.vcpu_count = facts.version, facts.revision, facts.vcpu_count
         worker.configuration = facts.configuration
         self.blocks.show(worker.locations.values())
+        self.changes.note(worker.id)
         worker.contact = WorkerState.LIVE
         worker.last_contact_ms = now_ms
         worker.registration_count += 1
@@ -373,11 +377,14 @@ class WorkerRegistry:
         worker.active_streams, worker.directories = report.active_streams, report.directories
         if numbering is not None:
             worker.reports.accept(numbering)
+        capacities = worker.capacity_on_tiers.copy()
         for kept, reported in (
             (worker.used_on_tiers, report.used_bytes),
             (worker.capacity_on_tiers, report.capacity_bytes),
         ):
             kept.update((tier, size_bytes) for tier, size_bytes in reported.items() if tier in worker.storage_tiers)
+        if worker.capacity_on_tiers != capacities:
+            self.changes.note(worker.id)
         for tier_alias, paths in report.lost_storage.items():
             lost = worker.lost_storage.setdefault(tier_alias, [])
             lost.extend(path for path in paths if path not in lost)
@@ -590,7 +597,10 @@ class WorkerRegistry:
     def _see_removal(self, worker: Worker) -> None:
         """Apply the removal of a worker, if there is one for its current process."""
         removal = self._removals.get(name_of(worker.address.host, worker.address.web_port))
-        worker.removal = removal if removal is not None and removal.run in (None, worker.run) else None
+        removal = removal if removal is not None and removal.run in (None, worker.run) else None
+        if removal != worker.removal:
+            self.changes.note(worker.id)
+        worker.removal = removal
 
     def removed_names(self, host: str, web_port: int | None) -> list[str]:
         """Return the names of the workers on a host, or of the one with this web port, if they are out of service."""
@@ -644,6 +654,7 @@ class WorkerRegistry:
         """Mark a worker lost, which is silent or has shut down, and drop the locations of its blocks."""
         if worker.registration is not None:
             self.abort_registration(worker.registration)
+        self.changes.note(worker.id)
         worker.contact = WorkerState.LOST
         worker.to_remove.clear()
         self._take_blocks(worker)

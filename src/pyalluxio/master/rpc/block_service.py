@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
+import secrets
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Protocol
@@ -50,6 +51,8 @@ log = logging.getLogger(__name__)
 
 # The maximum number of block lengths in one reply, and in one step of the event loop.
 LENGTHS_MAX = 10_000
+# With more changes, the whole list costs the leader less: it is built once for all clients.
+CHANGED_WORKERS_MAX = 50
 LENGTHS_AT_ONCE = 250
 
 _KNOWN_STATES = (WorkerState.LIVE, WorkerState.LOST, WorkerState.DECOMMISSIONED, WorkerState.DISABLED)
@@ -92,6 +95,8 @@ class BlockMasterClientService:
         check_superuser  raises AccessDenied if a user may not take workers out of service
         check_reader     in secure mode: raises it unless a user may read the file with an id
         """
+        self._first_version = 1 + secrets.randbits(62)  # so that the versions of other processes are unknown here
+        self._whole_list = pb.GetWorkerInfoListPResponse()  # after a fail-over all clients need it
         self._check_reader = check_reader
         self._blocks = blocks
         self._check_superuser = check_superuser
@@ -161,7 +166,21 @@ class BlockMasterClientService:
     ) -> pb.GetWorkerInfoListPResponse:
         """Return the live workers, from which clients choose one to read or write."""
         self._check_answers()
-        return self._infos(self._blocks.registry.in_state(WorkerState.LIVE), ())
+        registry = self._blocks.registry
+        if not request.HasField("knownVersion"):
+            return self._infos(registry.in_state(WorkerState.LIVE), ())
+        version = self._first_version + registry.changes.version
+        changed = registry.changes.since(request.knownVersion - self._first_version)
+        if changed is None or len(changed) > CHANGED_WORKERS_MAX:
+            if self._whole_list.version != version:
+                self._whole_list = self._infos(registry.in_state(WorkerState.LIVE), ())
+                self._whole_list.version = version
+            return self._whole_list
+        live = [each for each in map(registry.worker, changed) if each is not None and each.state is WorkerState.LIVE]
+        reply = self._infos(live, ())
+        reply.version, reply.hasOnlyChanges = version, True
+        reply.leftIds.extend(set(changed) - {each.id for each in live})
+        return reply
 
     async def get_worker_report(self, request: pb.GetWorkerReportPOptions, call: Call) -> pb.GetWorkerInfoListPResponse:
         self._check_answers()

@@ -82,6 +82,7 @@ class Upload(NamedTuple):
 class SameWorker(Policy):
     """Every proxy picks the same worker for all parts of an upload, which can then persist the object by itself."""
 
+    needs_usage = False
     upload_id: str
 
     def pick(self, candidates: Sequence[WorkerInfo], locality: Locality) -> WorkerInfo:

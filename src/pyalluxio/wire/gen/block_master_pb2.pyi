@@ -222,14 +222,22 @@ class GetWorkerReportPOptions(_message.Message):
     def __init__(self, addresses: _Optional[_Iterable[str]] = ..., fieldRanges: _Optional[_Iterable[_Union[WorkerInfoField, str]]] = ..., workerRange: _Optional[_Union[WorkerRange, str]] = ...) -> None: ...
 
 class GetWorkerInfoListPOptions(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("knownVersion",)
+    KNOWNVERSION_FIELD_NUMBER: _ClassVar[int]
+    knownVersion: int
+    def __init__(self, knownVersion: _Optional[int] = ...) -> None: ...
 
 class GetWorkerInfoListPResponse(_message.Message):
-    __slots__ = ("workerInfos",)
+    __slots__ = ("workerInfos", "version", "hasOnlyChanges", "leftIds")
     WORKERINFOS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    HASONLYCHANGES_FIELD_NUMBER: _ClassVar[int]
+    LEFTIDS_FIELD_NUMBER: _ClassVar[int]
     workerInfos: _containers.RepeatedCompositeFieldContainer[WorkerInfo]
-    def __init__(self, workerInfos: _Optional[_Iterable[_Union[WorkerInfo, _Mapping]]] = ...) -> None: ...
+    version: int
+    hasOnlyChanges: bool
+    leftIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, workerInfos: _Optional[_Iterable[_Union[WorkerInfo, _Mapping]]] = ..., version: _Optional[int] = ..., hasOnlyChanges: _Optional[bool] = ..., leftIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WorkerLostStorageInfo(_message.Message):
     __slots__ = ("address", "lostStorage")

@@ -12,7 +12,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from pyalluxio.client.file_info import WorkerAddress, WorkerInfo, worker_address, worker_info
+from pyalluxio.client.file_info import WorkerAddress, WorkerInfo, worker_address
+from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.client.policy import READ_POLICY
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound
 from pyalluxio.ids import file_id_of_block
@@ -57,6 +58,9 @@ class Peers:
         self._hashes: Any = None  # of the configuration for which `is_hash_default` holds
         self._asked_s = float("-inf")
         self._refreshing = asyncio.Lock()
+        self._list = WorkerList(
+            lambda request: link.once(method(BLOCK_CLIENTS, "GetWorkerInfoList"), request, CALL_TIMEOUT_S)
+        )
         self._channels: dict[str, Channel] = {}
 
     async def close(self) -> None:
@@ -94,9 +98,7 @@ class Peers:
             await self._close_channels(list(self._channels.keys() - {one.address.target for one in self.workers}))
 
     async def _ask(self) -> None:
-        rpc = method(BLOCK_CLIENTS, "GetWorkerInfoList")
-        reply = await self._link.once(rpc, rpc.request_class(), CALL_TIMEOUT_S)
-        self.workers = [worker_info(info) for info in reply.workerInfos]
+        self.workers = await self._list.current()
         rpc = method(CONFIGURATION, "GetConfigHash")
         hashes = await self._link.once(rpc, rpc.request_class(), CALL_TIMEOUT_S, authenticated=False)
         if hashes != self._hashes:
