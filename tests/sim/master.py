@@ -107,8 +107,8 @@ class SimMaster:
 
     # --- the journal, as the pipeline sees it ----------------------------------------------------------------------
 
-    def propose(self, data: bytes) -> asyncio.Future[LogPosition]:
-        return self.member.node.propose(data)
+    def propose(self, data: bytes, *, makes_room: bool = False) -> asyncio.Future[LogPosition]:
+        return self.member.node.propose(data, makes_room=makes_room)
 
     def applied(self, index: Index) -> None:
         if self._is_running:

@@ -310,7 +310,7 @@ class Driver:
         self._delivery.answered.append((self._asked.pop(context), result))
 
     def _propose(self, batch: list[Propose]) -> None:
-        error = self._why_not()
+        error = self._why_not(batch)
         if error is not None:
             self._delivery.refuse(batch, error)
             return
@@ -329,14 +329,19 @@ class Driver:
         """Return whether both the log and the state have space for new entries."""
         return self._disk.has_space(self._now) and not self._state_full
 
-    def _why_not(self) -> errors.AlluxioError | None:
-        """Return why nothing may be proposed now, or None."""
+    def _may_use_reserve(self, batch: list[Propose]) -> bool:
+        return all(item.makes_room for item in batch) and self._disk.reserve_holds(
+            sum(len(item.data) for item in batch)
+        )
+
+    def _why_not(self, batch: list[Propose]) -> errors.AlluxioError | None:
+        """Return why these entries may not be proposed now, or None."""
         core = self._core
         if core.role is not Role.LEADER:
             return errors.NotLeader(self._not_leader_text())
         if self._stalled is not None:
             return self._disk.full_error()
-        if not self._has_space():
+        if not (self._has_space() or self._may_use_reserve(batch)):
             is_final = core.is_alone or (self._hand_over is None and self._now < self._look_again_at)
             if not is_final:
                 return errors.NotLeader("The leadership is being handed over.")

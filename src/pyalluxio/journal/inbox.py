@@ -28,6 +28,7 @@ Token = Any
 class Propose(Struct):
     data: bytes
     future: Token
+    makes_room: bool = False
 
 
 class Read(Struct):

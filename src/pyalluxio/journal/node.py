@@ -303,12 +303,14 @@ class JournalNode:
 
     # --- what the loop asks ----------------------------------------------------------------------------------------
 
-    def propose(self, data: bytes) -> asyncio.Future[LogPosition]:
+    def propose(self, data: bytes, *, makes_room: bool = False) -> asyncio.Future[LogPosition]:
         """Append one entry; the future resolves with its position once a quorum has it on disk.
 
         It fails with NotLeader (this member does not lead; or its entry was overwritten by another leader's), DiskFull
         (nothing was written), or Unavailable (the journal stopped; whether the entry survives is not known).
         Cancelling the future does not withdraw the entry. Committed proposals resolve in their order.
+
+        makes_room  it shrinks the state, so it may use the space that a full disk keeps in reserve
 
         Raises:  Busy: the queue is full.  InvalidArgument: `data` is larger than an entry may be.
         """
@@ -327,7 +329,7 @@ class JournalNode:
         began_s = self._clock()
         future.add_done_callback(lambda done: self._count(done, began_s))
         self._queued_bytes += len(data)
-        self._inbox.put(Propose(data, future))
+        self._inbox.put(Propose(data, future, makes_room))
         return future
 
     def _count(self, proposal: asyncio.Future[LogPosition], began_s: float) -> None:

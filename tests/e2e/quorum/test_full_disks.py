@@ -151,6 +151,44 @@ def test_an_only_master_with_a_full_disk_serves_reads_and_shows_its_problems(tmp
     own_mounts.call(one_master, tmp_path)
 
 
+def own_inodes(folder: Path) -> None:
+    disk = small_disk(folder / "c/master1", "128m")
+    for name in ("removed", "unmounted"):
+        (folder / name / "all").mkdir(parents=True)
+        for number in range(3000):
+            (folder / name / "all" / f"{number:0250}").touch()
+    with cluster.running(folder / "c", workers=0) as one, one.file_system() as fs:
+        for name in ("removed", "unmounted"):
+            fs.mount(f"/{name}", str(folder / name))
+        fs.create_directory("/own", write_type="MUST_CACHE")
+        fs.list_status("/", recursive=True)
+        (disk / "core").write_bytes(bytes(shutil.disk_usage(disk).free - 64 * MB + 4096))
+        until_errors(one, "journal-disk-full")
+        assert not can_write(fs)
+        for command in (("rm", "-R", "--alluxioOnly", "/removed/all"), ("unmount", "/unmounted")):
+            result = one.alluxio("fs", *command)
+            assert result.returncode == 0, result.stdout + result.stderr
+        wait_until(lambda: can_write(fs), SHOWN_WITHIN_S, "room from the deletions alone")
+        one.master.kill()
+        one.master.start()
+        left = [each.path for each in fs.list_status("/", recursive=True, load_metadata_type="NEVER")]
+        assert sorted(left) == ["/own", "/own/new", "/removed"]
+    assert len(list((folder / "removed/all").iterdir())) == 3000
+
+
+def can_write(fs: FileSystem) -> bool:
+    try:
+        fs.create_directory("/own/new", write_type="MUST_CACHE")
+    except ResourceExhausted:
+        return False
+    return True
+
+
+def test_removing_inodes_works_on_a_full_disk_and_makes_room(tmp_path: Path) -> None:
+    """If the namespace has filled the disk itself, there is no other file that an operator could delete."""
+    own_mounts.call(own_inodes, tmp_path)
+
+
 def three_masters(folder: Path) -> None:
     disks = [small_disk(folder / f"master{number}/metastore") for number in (1, 2, 3)]
     with quorum.running(folder, properties=EVERY_ACCESS) as three:
@@ -171,6 +209,7 @@ def three_masters(folder: Path) -> None:
                 check_reads_without_space(around, fs)
                 assert {each.path for each in fs.list_status("/burst")} == acknowledged
                 leader.start()
+                fs.delete("/burst", recursive=True, alluxio_only=True)
                 for disk in disks:
                     (disk / "core").unlink()
                 check_recovery(around, fs)

@@ -34,7 +34,7 @@ class Death:
         self._ufs = cluster.ufs
         propose = cluster.journal.propose
 
-        def watched_propose(data: bytes) -> Any:
+        def watched_propose(data: bytes, *, makes_room: bool) -> Any:
             if self._is_dead("propose"):
                 cluster.journal.is_held = True
             return propose(data)

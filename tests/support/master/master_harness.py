@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import InvalidArgument, NotLeader, UfsError
+from pyalluxio.errors import DiskFull, InvalidArgument, NotLeader, UfsError
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
 from pyalluxio.journal.entries import FeatureLevelEntry, PrimacyMarker
@@ -202,8 +202,8 @@ class AutoJournal:
 
         await until(end_some)
 
-    def propose(self, data: bytes) -> asyncio.Future[LogPosition]:
-        if self.refuse is not None:
+    def propose(self, data: bytes, *, makes_room: bool = False) -> asyncio.Future[LogPosition]:
+        if self.refuse is not None and not (makes_room and isinstance(self.refuse, DiskFull)):
             raise self.refuse
         if len(data) > JournalOptions().entry_size_max_bytes:
             raise InvalidArgument(f"A journal entry of {len(data)} bytes is too large.")

@@ -38,7 +38,7 @@ class FakeJournal:
         self.rounds.append(asyncio.get_running_loop().create_future())
         return self.rounds[-1]
 
-    def propose(self, data: bytes) -> asyncio.Future[LogPosition]:
+    def propose(self, data: bytes, *, makes_room: bool = False) -> asyncio.Future[LogPosition]:
         if self.refuse is not None:
             raise self.refuse
         future: asyncio.Future[LogPosition] = asyncio.get_running_loop().create_future()

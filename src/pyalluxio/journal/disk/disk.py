@@ -27,6 +27,7 @@ from pyalluxio.raft.messages import Configuration, Entry, EntryKind, HardState, 
 log = logging.getLogger(__name__)
 
 FREE_SPACE_CHECK_INTERVAL_S = 0.1
+LAST_BYTES = 1 << 20  # of the reserve: for votes, and the first entries of new leaders
 
 
 class LogFiles(Storage, Protocol):
@@ -134,6 +135,10 @@ class Disk:
                 else:
                     log.info("The journal folder %s has space again.", self._folder.path)
         return not self.is_full
+
+    def reserve_holds(self, size_bytes: int) -> bool:
+        """Return whether entries fit, although the disk may count as full."""
+        return self._folder.free_bytes() >= size_bytes + LAST_BYTES
 
     def full_error(self) -> errors.DiskFull:
         return errors.DiskFull(

@@ -14,13 +14,14 @@ from pyalluxio.journal.entries import Entry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.state.apply import apply
 from pyalluxio.master.state.effects import Effect
-from pyalluxio.master.state.tx import WriteTx
+from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, WriteTx
 
 
 class Batch:
     """One open write transaction, which operations share."""
 
     __slots__ = (
+        "_inode_count",
         "data",
         "effects",
         "entries",
@@ -38,6 +39,7 @@ class Batch:
     def __init__(self, tx: WriteTx, first_sequence: int, term: Term) -> None:
         self.tx = tx
         self.first_sequence = first_sequence
+        self._inode_count = tx.get(COUNTERS, INODE_COUNT) or 0
         self.term = term
         self.entries: list[Entry] = []
         self.parts: list[bytes] = []  # the entries, encoded
@@ -50,6 +52,11 @@ class Batch:
         self.data = b""
         # The leadership was lost while the batch was under way: its transaction is aborted, its callers still wait.
         self.is_detached = False
+
+    @property
+    def makes_room(self) -> bool:
+        """Whether the open transaction has fewer inodes than the committed state."""
+        return (self.tx.get(COUNTERS, INODE_COUNT) or 0) < self._inode_count
 
     def emit(self, entry: Entry) -> None:
         """Apply an entry to the open transaction and add it to the batch."""

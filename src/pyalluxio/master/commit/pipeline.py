@@ -22,6 +22,8 @@ Rules, each asserted or tested:
 9. With fair queueing, the user whose operations have taken the least time is next, after masters and workers. While
    the server is shared, a batch ends at `SHARED_BATCH_TIME_S`, since it also holds up the reads of other users.
 10. No batch is proposed before the `Gate` lets it pass. An operation may wait for it first, outside the queue.
+11. A full disk still takes a batch that leaves fewer inodes. After it has refused one, each operation gets a batch of
+    its own, so that a deletion neither fails with other changes nor carries them along.
 
 Changes of role need no rebuild: at any time the state holds committed changes only.
 """
@@ -37,7 +39,7 @@ from functools import partial
 from types import GeneratorType
 from typing import Any, Protocol, TypeVar
 
-from pyalluxio.errors import AlluxioError, Busy, Internal, InvalidArgument, InvariantViolated, NotLeader
+from pyalluxio.errors import AlluxioError, Busy, DiskFull, Internal, InvalidArgument, InvariantViolated, NotLeader
 from pyalluxio.fairness.queue import FairQueue
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
@@ -81,7 +83,7 @@ _INTERNAL_ERROR = "The operation failed with an internal error; see the master's
 class Journal(Leases, Protocol):
     """The replicated log, as the pipeline uses it."""
 
-    def propose(self, data: bytes) -> asyncio.Future[LogPosition]:
+    def propose(self, data: bytes, *, makes_room: bool = False) -> asyncio.Future[LogPosition]:
         """Append an entry; the future resolves when it is committed or has failed."""
 
     def applied(self, index: Index) -> None:
@@ -156,6 +158,7 @@ class Pipeline:
         self._committed: deque[CommittedEntry] = deque()
         self._continues_soon = False
         self._store_failure = ""
+        self._is_disk_full = False
         self._pump_is_due = False
         self._term = Term(0)
         # How often this member stopped leading or serving: after a store recovers, it serves again in the same term.
@@ -326,7 +329,7 @@ class Pipeline:
                 self._queue.charge(job.user, now_s - began_s)
                 if batch.size_bytes > size_bytes:
                     batch.last_writer = job
-                    if job.runs_alone:
+                    if job.runs_alone or self._is_disk_full:
                         break
             wait = self._gate.before_proposal(batch) if batch.entries and self._gate is not None else None
         except _BatchFailed as spoilt:
@@ -455,8 +458,10 @@ class Pipeline:
             self._stop(error)
             return
         batch.data = b"".join(batch.parts)
+        makes_room = batch.makes_room
+        self._is_disk_full &= makes_room
         try:
-            future = self._journal.propose(batch.data)
+            future = self._journal.propose(batch.data, makes_room=makes_room)
         except InvalidArgument as too_large:
             last = batch.last_writer
             assert last is not None
@@ -492,6 +497,7 @@ class Pipeline:
 
         That includes long operations: if one continued, it would assume that its chunk in this batch was applied.
         """
+        self._is_disk_full |= isinstance(error, DiskFull)
         if not batch.is_detached:
             batch.tx.abort()
             batch.is_detached = True

@@ -17,19 +17,21 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import shutil
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
 from pyalluxio.errors import DataLoss, FailedPrecondition
 from pyalluxio.ids import Index
 from pyalluxio.master.commit.applied import read_applied
-from pyalluxio.master.metastore.paced_writes import BYTES_PER_S, Pace
-from pyalluxio.master.metastore.snapshots import Snapshot, Snapshots, copy_of
+from pyalluxio.master.metastore.paced_writes import BYTES_PER_S, Pace, write_paced
+from pyalluxio.master.metastore.snapshots import FREE_BYTES_MIN, Snapshot, Snapshots, copy_of
 from pyalluxio.master.metastore.store import LmdbStore
 from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
+from pyalluxio.master.metastore.store_reserve import STEP_BYTES
 from pyalluxio.master.state import features
 from pyalluxio.raft.messages import LogPosition
 
@@ -172,6 +174,52 @@ class DurableState:
             yield folder
         finally:
             self.snapshots.let_go()
+
+    # --- giving space back -----------------------------------------------------------------------------------------
+
+    def should_compact(self) -> bool:
+        """Return whether space is short, a quarter of the store's file is unused, and a copy of the rest fits."""
+        size_bytes, live_bytes = self.store.size_bytes(), self.store.live_bytes()
+        if size_bytes - live_bytes < max(STEP_BYTES, size_bytes // 4):
+            return False
+        return live_bytes + STEP_BYTES < shutil.disk_usage(self._folder).free < size_bytes + FREE_BYTES_MIN
+
+    async def compact(self) -> bool:
+        """Replace the store's file by a copy without its free pages; False if the state has changed meanwhile.
+
+        Both files have the same state, and the copy is on disk before the rename, so a crash needs no recovery.
+
+        Raises:   OSError.  DataLoss: the state cannot be read.  Unavailable: this master stops.
+        """
+        copy = self._next / "data.mdb"
+
+        def write() -> None:
+            self.remove_replaced()
+            self._next.mkdir(mode=0o750)
+            with closing(self.store.copied()) as parts:
+                write_paced(parts, copy, self.pace)
+            copy.chmod(0o640)
+
+        def swap() -> None:
+            try:
+                copy.replace(self._live / "data.mdb")
+            except OSError as error:  # the store has to be opened again in any case
+                log.warning("The namespace keeps its larger file: %s", error)
+
+        async with self._in_use:
+            version = self.store.idle_version
+            folder = os.open(self._live, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                await asyncio.to_thread(write)
+                async with self.store.unused_elsewhere():
+                    if version is None or version != self.store.idle_version:
+                        return False
+                    self.store.replace(swap)
+                    os.fsync(folder)  # or the old file could return after a clean stop
+                return True
+            finally:
+                os.close(folder)
+                await asyncio.to_thread(self.remove_replaced)
 
     # --- another state in its place --------------------------------------------------------------------------------
 

@@ -17,6 +17,7 @@ SNAPSHOT_LOG_BYTES = 256 << 20
 SYNC_INTERVAL_S = 30.0
 CHECK_INTERVAL_S = 1.0
 RETRY_INTERVAL_S = 60.0
+COMPACT_INTERVAL_S = 30.0
 LIVING_MS = 5_000
 
 
@@ -29,6 +30,8 @@ async def take_snapshots(
 ) -> None:
     """Take a snapshot whenever the log has grown by `log_bytes_max`, in every role, until cancelled.
 
+    If the disk is short of space after many deletions, the store is compacted, and a snapshot shortens the log.
+
     log_bytes       the size of the log on disk
     state_durable   gets the index of each snapshot: the log up to it may be deleted
     retained_bytes  how much of the log may be kept on purpose after a snapshot, without causing another one
@@ -36,6 +39,7 @@ async def take_snapshots(
     # The size of the log after the last snapshot; measured a round later, when the log has been shortened.
     stayed_bytes: int | None = 0
     waited_s = 0.0
+    version, compacts_in_s = None, 0.0
     while True:
         await asyncio.sleep(CHECK_INTERVAL_S)
         waited_s += CHECK_INTERVAL_S
@@ -45,11 +49,16 @@ async def take_snapshots(
             await state.write_back()
         if stayed_bytes is None:
             stayed_bytes = min(log_bytes(), retained_bytes)
-        if log_bytes() - stayed_bytes < log_bytes_max:
-            continue
+        before, version = version, state.store.idle_version
+        compacts_in_s -= CHECK_INTERVAL_S
         try:
-            await state.checkpoint(state_durable)
-            stayed_bytes = None
+            has_shrunk = compacts_in_s <= 0 and version == before and state.should_compact()
+            if has_shrunk:
+                compacts_in_s = COMPACT_INTERVAL_S
+                await state.compact()
+            if has_shrunk or log_bytes() - stayed_bytes >= log_bytes_max:
+                await state.checkpoint(state_durable)
+                stayed_bytes = None
         except (DiskFull, OSError) as error:
             log.error("No snapshot of the namespace could be taken, the log keeps growing: %s", error)
             await asyncio.sleep(RETRY_INTERVAL_S)

@@ -184,7 +184,7 @@ class Snapshots:
         began_s = time.monotonic()
         building = self._fresh("building")
         try:
-            self.check_space(store.size_bytes())
+            self.check_space(store.live_bytes())
             # Closed here: a caller that keeps the error would keep the state in use.
             with closing(store.copied()) as parts:
                 size_bytes, checksum = write_paced(parts, building / _DATA, pace)

@@ -85,9 +85,9 @@ class LmdbStore:
         self._writing = False
         self._reserve: StoreReserve | None = None
 
-    def keep_reserve(self, report: Callable[[str], None]) -> StoreReserve:
-        """Keep space allocated for the next commits from now on; `report` is that of `StoreReserve`."""
-        self._reserve = StoreReserve(self._folder / "data.mdb", self.size_bytes, report)
+    def keep_reserve(self, report: Callable[[str], None], is_copying: Callable[[], bool] = bool) -> StoreReserve:
+        """Keep space allocated for the next commits from now on; the arguments are those of `StoreReserve`."""
+        self._reserve = StoreReserve(self._folder / "data.mdb", self.size_bytes, report, self.live_bytes, is_copying)
         self._reserve.refill()
         return self._reserve
 
@@ -225,6 +225,19 @@ class LmdbStore:
         """Return the size of the used part of the file."""
         info, stat = self._environment.info(), self._environment.stat()
         return int(info["last_pgno"] + 1) * int(stat["psize"])
+
+    def live_bytes(self) -> int:
+        """Return the size of a compacted copy. The file itself never shrinks; its free pages are used again."""
+        with self._environment.begin() as transaction:
+            stats = [transaction.stat(database) for database in self._databases.values()]
+        return sum(
+            each["psize"] * (each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"]) for each in stats
+        )
+
+    @property
+    def idle_version(self) -> int | None:
+        """A number that changes with every commit; None while a write transaction is open."""
+        return None if self._writing else self._version
 
     def close(self) -> None:
         """Close the files; waits for a copy that is being made."""

@@ -5,6 +5,9 @@ the master could answer no call at all. So the store's file always extends `RESE
 and these bytes are allocated: no other program can take them. When the reserve cannot be refilled, the store counts as
 full. The journal then refuses new changes, while those in progress still fit.
 
+The store also counts as full while its disk has less free space than half of the state. Deleting inodes needs that
+space, first for the journal and then for a smaller copy of the file.
+
 A commit can still fail: on a standby, whose leader continues to write, and on a file system that copies on write. The
 pipeline handles that (its rule 8).
 """
@@ -31,11 +34,22 @@ INTERVAL_S = 1.0
 class StoreReserve:
     """The reserve of one store's file; used on the thread that writes the store."""
 
-    def __init__(self, path: Path, used_bytes: Callable[[], int], report: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        path: Path,
+        used_bytes: Callable[[], int],
+        report: Callable[[str], None],
+        live_bytes: Callable[[], int] = int,
+        is_copying: Callable[[], bool] = bool,
+    ) -> None:
         """
         used_bytes  the size of the used part of the file
         report      gets the reason when the store becomes full, and "" when it has space again
+        live_bytes  the size of the state
+        is_copying  whether a copy of the state may be taking space that it will give back
         """
+        self._live_bytes = live_bytes
+        self._is_copying = is_copying
         self._path = path
         self._used_bytes = used_bytes
         self._report = report
@@ -63,8 +77,8 @@ class StoreReserve:
             if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG) and not self._is_full:
                 self._is_full = True
                 why = (
-                    f"The namespace in {self._path.parent} cannot grow ({error.strerror}): free space on its disk. "
-                    "This master then continues by itself."
+                    f"The namespace in {self._path.parent} cannot grow ({error.strerror}): free space on its disk, "
+                    "or drop inodes with `alluxio fs rm -R --alluxioOnly`. This master then continues by itself."
                 )
                 log.error("%s", why)
                 self._report(why)
@@ -85,5 +99,6 @@ class StoreReserve:
             with self._path.open("r+b", buffering=0) as file:
                 os.posix_fallocate(file.fileno(), start, end - start)
             self._allocated_bytes = end
-        if self.free_bytes < STEP_BYTES:
+        spare_bytes = 0 if self._is_copying() and not self._is_full else self._live_bytes() // 2
+        if self.free_bytes < STEP_BYTES + spare_bytes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

@@ -286,7 +286,7 @@ class MasterProcess:
             web.start()
             seen = LeaderSeen(metastore)
             master.takeovers.begin(seen.last_ms())
-            reserve = state.store.keep_reserve(node.state_full)
+            reserve = state.store.keep_reserve(node.state_full, state.installing().locked)
             master.forgetting.free_bytes = lambda: reserve.free_bytes
             master.look_after(reserve.run(), "reserve of the metastore")
             node.start(

@@ -460,7 +460,7 @@ async def test_long_operation_ends_when_a_chunk_of_it_is_lost() -> None:
 
     propose = cluster.journal.propose
 
-    def refuse_once(data: bytes) -> asyncio.Future[LogPosition]:
+    def refuse_once(data: bytes, *, makes_room: bool) -> asyncio.Future[LogPosition]:
         cluster.journal.propose = propose  # type: ignore[method-assign]
         raise DiskFull("no space")
 

@@ -504,7 +504,7 @@ class Handover:
         self._left = after
         propose = cluster.journal.propose
 
-        def watched(data: bytes) -> Any:
+        def watched(data: bytes, *, makes_room: bool) -> Any:
             self._left -= 1
             if self._left < 0 and not self.is_over and self.refused != count:
                 self.refused += 1

@@ -12,7 +12,7 @@ import pytest
 
 from pyalluxio.client.file_info import file_info
 from pyalluxio.client.read.file_sources import has_other_content
-from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, DiskFull, FileAlreadyExists, FileDoesNotExist
 from pyalluxio.fsspec.details import details_of, version_of
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Nodes
@@ -319,3 +319,17 @@ async def test_call_gets_no_id_that_an_uncommitted_batch_forgets() -> None:
         cluster.journal.release()
         await waiting
         assert messages.GetStatusPResponse.FromString(await status).fileInfo.fileId != old_id
+
+
+async def test_full_disk_takes_deletions_and_forgetting_but_nothing_beside_them() -> None:
+    async with listed(MemoryBucket(KEYS)) as cluster:
+        cluster.journal.refuse = DiskFull("The disk is full.")
+
+        async def keep_creating(name: str) -> None:
+            for _ in range(20):
+                with pytest.raises(DiskFull):
+                    await cluster.mkdir(f"/{name}", write_type=MUST_CACHE)
+
+        await keep_creating("first")
+        await asyncio.gather(cluster.delete("/d/e", recursive=True, alluxioOnly=True), *map(keep_creating, "uvw"))
+        assert await wait(cluster) == []

@@ -108,6 +108,22 @@ def test_interrupted_snapshot_is_not_used(tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "snapshots").glob("state.*")] == ["state.1_1"]
 
 
+async def test_compaction_loses_no_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its copy lacks what is committed while it is written, and must not become the store then."""
+    state = DurableState(tmp_path)
+    store = state.open()
+    add_block(store, 0)
+    unused_elsewhere = store.unused_elsewhere
+    with monkeypatch.context() as patch:
+        patch.setattr(store, "unused_elsewhere", lambda: (add_block(store, 1), unused_elsewhere())[1])
+        assert not await state.compact()
+    assert await state.compact()
+    add_block(store, 2)
+    state.close()
+    assert blocks(state.open()) == {0: 10, 1: 11, 2: 12}
+    state.close()
+
+
 async def test_log_is_shortened_behind_a_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without it the log grows until the disk is full."""
     monkeypatch.setattr(snapshot_policy, "CHECK_INTERVAL_S", 0.01)

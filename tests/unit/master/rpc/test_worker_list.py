@@ -30,6 +30,9 @@ class Client(MasterClient):
         self.counts.append(len(reply.workerInfos) + len(reply.leftIds))
         return reply
 
+    async def close(self) -> None:
+        """There is no connection."""
+
     async def refresh(self) -> int:
         """Check the client's list against the whole one, and return how many workers have travelled for it."""
         known, whole = await self.context.workers(fresh=True), await self.workers()
