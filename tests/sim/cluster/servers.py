@@ -192,7 +192,7 @@ class _Journal:
         self._member = member
 
     def __getattr__(self, name: str) -> Any:
-        return lambda *arguments: getattr(self._member.node, name)(*arguments)
+        return lambda *arguments, **options: getattr(self._member.node, name)(*arguments, **options)
 
 
 class ServingMaster:
