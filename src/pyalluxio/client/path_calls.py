@@ -791,8 +791,6 @@ class PathCalls:
         if isinstance(opened, bytes):
             return opened
         async with opened as file:
-            if len(file.version.blocks) == 1:
-                file.open_now()
             return await file.read()
 
     async def write_bytes(self, path: StrPath, data: Any, **wanted: Any) -> None:

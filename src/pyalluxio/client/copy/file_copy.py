@@ -170,8 +170,6 @@ class ClusterRange(Source):
         if start >= end:
             return
         async with await self._fs.open_file(version.path, status=version, is_checked=True) as reader:
-            if len(version.blocks) == 1:
-                reader.open_now()
             reader.seek(start)
             reader.expect(end, is_last=True)
             for at in range(start, end, piece_bytes):

@@ -48,13 +48,6 @@ class _Holder(NamedTuple):
     subject: bytes
 
 
-class _Stream(NamedTuple):
-    """A reply between two reads, which goes on to `end` of the file."""
-
-    link: ReadLink
-    end: int
-
-
 class CachedBlocks:
     """The hits of one version of a file, from any thread. One thread at a time reads in order.
 
@@ -71,7 +64,8 @@ class CachedBlocks:
         self._context = context
         self._sources = sources
         self._holders: dict[int, _Holder | None] = {}  # by the block's position
-        self._resting: dict[int, _Stream] = {}  # at most one, by its position; the thread that pops it owns it
+        # The link and the end of a reply between two reads, by its position. The thread that pops it owns it.
+        self._resting: dict[int, tuple[ReadLink, int]] = {}
 
     async def fill(self, position: int, view: memoryview, streamed_to: int = 0) -> int:
         """Fill the start of `view`, which ends within the file; return the number of bytes, or 0 if it is no hit.
@@ -129,7 +123,8 @@ class CachedBlocks:
         UNREAD.release(self)
         if self._resting:
             with suppress(KeyError):
-                self._resting.popitem()[1].link.release()
+                _, (link, _) = self._resting.popitem()
+                link.release()
 
     give_way = end_stream
 
@@ -176,12 +171,12 @@ class CachedBlocks:
         context, sources, offset = self._context, self._sources, position - block.offset
         read = BlockRead(sources, block, offset, offset + len(view), is_positioned=True)  # what a hedge would request
         stream = self._resting.pop(position, None) if end else None
-        link, done = stream.link if stream else holder.channel.idle_link(), 0
+        link, end = stream or (holder.channel.idle_link(), end or position + len(view))
+        done = 0
         try:
             if link is None and (link := await self._new_link(holder, read)) is None:
                 return 0
             link.timeout_s, link.when_late = sources.timeout_s, partial(self._watch, holder, read)
-            end = stream.end if stream else end or position + len(view)
             if stream is None:
                 head = REQUEST.pack(BLOCK, CACHED_ONLY, 0, len(holder.subject), block.block_id, offset, end - position)
                 await link.ask(head + holder.subject)
@@ -194,7 +189,7 @@ class CachedBlocks:
                 self._holders[block.offset], self._asks_for_pages = None, False
             elif position + done < end and not sources.is_closed:
                 link.when_late = None
-                stream, link = _Stream(link, end), None
+                stream, link = (link, end), None
                 self._resting[position + done] = stream
             elif not link.has_ended and not sources.is_closed:
                 link.timeout_s, link.when_late = LATE_S, None

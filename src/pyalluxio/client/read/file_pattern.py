@@ -24,7 +24,6 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
 GROWTH, SHARE_AFTER_JUMP = 8, 4
-AHEAD_BYTES_MAX = 128 << 20
 # Up to this much, read-ahead grows quickly after a jump, too: small reads would each wait for the storage.
 SMALL_AHEAD_BYTES_MAX = 256 << 10
 FIRST_REQUEST_BYTES_MAX = 1 << 20
@@ -65,9 +64,9 @@ class Run:
         if run_bytes <= min(self.callers_ahead_bytes, FIRST_REQUEST_BYTES_MAX):
             return 0
         if not has_jumped:
-            return min(AHEAD_BYTES_MAX, run_bytes * GROWTH)
+            return run_bytes * GROWTH
         share = max(run_bytes // SHARE_AFTER_JUMP, min(run_bytes, SMALL_AHEAD_BYTES_MAX))
-        return min(AHEAD_BYTES_MAX, max(0, share - self.callers_ahead_bytes))
+        return max(0, share - self.callers_ahead_bytes)
 
 
 class Ranges:

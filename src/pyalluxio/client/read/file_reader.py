@@ -300,10 +300,6 @@ class AsyncFileReader:
         file = files.get(offset - start)
         return None if file is None or start + count > status.block_size_bytes else (file, start)
 
-    def open_now(self) -> bool:
-        """Open the only block of a file without any call; return whether that was possible."""
-        return self._sources.open_now()
-
     def expect_fetch(self, workers: Mapping[int, WorkerAddress], steps: SteppedRead | None) -> None:
         """Prepare for a file that is not cached.
 

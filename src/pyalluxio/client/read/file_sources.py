@@ -11,7 +11,6 @@ compares the storage's version with the block's, as for every read, and is told 
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
@@ -60,8 +59,6 @@ if TYPE_CHECKING:
     from pyalluxio.client.context import Context
     from pyalluxio.client.file_info import BlockInfo, FileInfo, WorkerAddress, WorkerInfo
     from pyalluxio.client.read.whole_reads import SteppedRead
-
-log = logging.getLogger(__name__)
 
 _RETRYABLE = TRANSIENT | RESTARTING
 # If the under storage lacks the file, the replica that is known here may be evicted while another worker has one.
@@ -376,11 +373,6 @@ class FileSources(Sources):
 
     # --- opening before the bytes are needed ------------------------------------------------------------------------
     # These try the best source once and ignore its error: the read that needs the bytes fails over, or raises it.
-
-    def open_now(self) -> bool:
-        """Open the only block of the file without any call; return whether that was possible."""
-        (block,) = self.status.blocks
-        return bool(self.files.by_offset) or (self._settings.short_circuit and self.files.open_now(block))
 
     def can_open_at(self, position: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""

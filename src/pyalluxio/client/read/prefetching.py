@@ -103,7 +103,6 @@ class Prefetcher:
         self._open_count = 0
         self._fetched_at_s: deque[float] = deque(maxlen=GUESS_FILES_MAX)
         self._lookups = asyncio.Semaphore(LOOKUPS_MAX)
-        self._first_workers = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_sending_due = self._is_listing = False
         self._unable: set[WorkerAddress] = set()  # official and older workers
@@ -341,9 +340,6 @@ class Prefetcher:
         is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
             return {}
-        if not context.workers_known:
-            async with self._first_workers:  # the files of the first window would all ask for them
-                await context.workers()
         return await FileSources(context, status, file.read_type).cold_requests([range(status.length)])
 
     def _send_soon(self) -> None:

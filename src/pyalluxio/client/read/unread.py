@@ -18,7 +18,7 @@ from weakref import ref
 
 from pyalluxio.portable import at_fork
 
-UNREAD_BYTES_MAX = 160 << 20
+UNREAD_BYTES_MAX = 128 << 20
 GRANTED_BYTES_MIN = 256 << 10
 RESTING_AFTER_S = 1.0
 
