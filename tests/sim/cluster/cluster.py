@@ -63,6 +63,7 @@ PROPERTIES = {
     "alluxio.master.ufs.outage.wait": "1500ms",
     "alluxio.worker.rpc.engine": "GRPCIO",
     "alluxio.worker.serving.processes": "1",
+    "alluxio.worker.lease.table.size": "0",  # only read links use it; tests/sim/leases.py simulates leases
     "alluxio.network.direct.calls.enabled": "false",
     "alluxio.user.rpc.retry.max.duration": "15s",
     "alluxio.user.block.read.retry.max.duration": "5s",

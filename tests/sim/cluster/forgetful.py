@@ -42,10 +42,11 @@ class ForgetfulCluster(shared.SharedCluster):
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         self.properties |= {BUDGET: "1", GRACE: self.rng.choice(["0", "200ms"])}
+        self.properties["alluxio.master.worker.connect.wait.time"] = "1s"  # a new leader forgets nothing before that
 
     async def _read_everything(self, admin: Client) -> None:
         if (master := self.serving_master()) is not None:
-            self.checker.seen[FORGOTTEN] += master.forgetting.forgotten_count
+            self.checker.seen[FORGOTTEN] = master.forgetting.forgotten_count
         await super()._read_everything(admin)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -31,6 +32,7 @@ from pyalluxio.wire.auth import groups
 from pyalluxio.wire.client import channel, grpc_after_fork, tls_trouble
 from pyalluxio.wire.server.options import authenticator
 from pyalluxio.wire.server.server import GRPCIO, Server
+from pyalluxio.worker.disk import block_index
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -88,6 +90,7 @@ def replacements(cluster: Cluster) -> list[Change]:
         (registry, "_factories", {SCHEME: cluster.bucket.open}),
         (disk_threads, "_Threads", SimThreads),
         (block_files, "file_system_type", cluster.disks.file_system_type),
+        (block_index, "os", os),  # its descriptor is that of shared memory, and on no simulated disk
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
         (worker_process, "_open_blocks", remembering_blocks),
         (worker_process, "bind", lambda *_: _NoPages()),
