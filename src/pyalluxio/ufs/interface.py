@@ -71,6 +71,7 @@ class TreePage(Struct):
 
     entries: Entries = field(default_factory=list)
     unreadable: dict[str, str] = field(default_factory=dict)
+    is_last: bool = False  # False if that is not known
 
 
 class ConditionFailed(AlreadyExists):

@@ -15,6 +15,7 @@ T = TypeVar("T")
 
 # Follows every name; a position `a/` + LAST comes after everything in the directory `a`.
 LAST = "\U0010ffff"
+END = LAST * 2  # follows every position
 
 
 def in_key_order(children: Iterable[tuple[str, bool, T]]) -> Iterator[tuple[str, T]]:
@@ -54,6 +55,13 @@ def before_by_name(position: str) -> Iterator[str]:
 def just_before(name: str) -> str:
     """Return a position of a child that comes shortly before all names that begin with `name`."""
     previous = ord(name[-1]) - 1 if name else 0
-    if previous <= ord("/") or 0xD800 <= previous <= 0xDFFF:  # a slash would name a directory; surrogates are not text
+    previous -= previous == ord("/")  # a slash would name a directory
+    if previous < ord(" ") or 0xD800 <= previous <= 0xDFFF:  # neither these nor surrogates are text
         return name[:-1]
     return name[:-1] + chr(previous) + LAST
+
+
+def among_children(position: str) -> str:
+    """Return the position of the child that a position is in."""
+    name, slash, _ = position.partition("/")
+    return name + slash

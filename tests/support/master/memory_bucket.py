@@ -95,7 +95,7 @@ class MemoryBucket(Objects):
                 else:
                     objects.append(self.objects[key])
                     after = key
-            yield Page(objects, prefixes)
+            yield Page(objects, prefixes, is_last=key is None)
             if key is None:
                 return
 

@@ -43,7 +43,7 @@ from pyalluxio.errors import AlluxioError, Busy, DiskFull, Internal, InvalidArgu
 from pyalluxio.fairness.queue import FairQueue
 from pyalluxio.ids import Index, Term
 from pyalluxio.journal import codec
-from pyalluxio.journal.entries import PrimacyMarker
+from pyalluxio.journal.entries import Entry, PrimacyMarker
 from pyalluxio.journal.node import CommittedEntry, EntryKind, LogPosition, Role, RoleChange
 from pyalluxio.master.commit.applied import CONFIGURATION, configuration_bytes, read_applied, write_applied
 from pyalluxio.master.commit.batch import Batch, Job, settle, settle_all
@@ -141,6 +141,7 @@ class Pipeline:
         self._locks = locks
         self._gate = gate
         self._on_commit = on_commit
+        self.on_own_entries: Callable[[Sequence[Entry]], None] = lambda entries: None  # in the step of their commit
         self._on_fatal = on_fatal
         self._on_leading = on_leading
         self._monotonic_s = monotonic_s
@@ -724,6 +725,7 @@ class Pipeline:
         return entry
 
     def _finish(self, batch: Batch, changed: frozenset[int]) -> None:
+        self.on_own_entries(batch.entries)
         self._on_commit(changed, batch.effects, not batch.is_detached)
         if len(self._queue) >= BUSY_QUEUE_LENGTH:
             self._schedule()

@@ -13,7 +13,7 @@ from pyalluxio.journal.entries import PERSISTED, TtlAction
 from pyalluxio.master.ops import limits
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
 from pyalluxio.master.state.acl import Acl
-from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.master.state.tx import BLOCKS, LOADED
 
@@ -84,8 +84,11 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
 
     Raises:  SafeMode: the locations of its blocks are not known yet.
     """
-    context.settings.note_use(inode.id)
-    is_loaded = context.tx.get(LOADED, inode.id) is not None
+    if inode.id == STAND_IN_ID:
+        is_loaded = True
+    else:
+        context.settings.note_use(inode.id)
+        is_loaded = context.tx.get(LOADED, inode.id) is not None
     if exclude_mount_info:
         ufs_path, mount_id = "", 0
     else:

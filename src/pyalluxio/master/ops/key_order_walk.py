@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Iterator
 
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children
@@ -17,29 +17,19 @@ class KeyOrderWalk:
     A directory's content follows only if the caller enters it.
     """
 
-    def __init__(
-        self,
-        tx: ReadTx,
-        top_id: int,
-        after: str,
-        *,
-        recursive: bool,
-        names_in: Callable[[str], Collection[str] | None] = lambda at: None,
-    ) -> None:
-        """names_in  returns the only names to visit in the directory at a position; None: all"""
-        self._names_in = names_in
+    def __init__(self, tx: ReadTx, top_id: int, after: str, *, recursive: bool) -> None:
         self._tx = tx
         self._open: list[tuple[str, Iterator[tuple[str, Inode]]]] = []
         names = after.split("/") if recursive else [after]
         at, directory_id = "", top_id
         for name in names[:-1]:
-            self._open.append((at, self._children(at, directory_id, f"{name}/")))
+            self._open.append((at, children_after(self._tx, directory_id, f"{name}/")))
             child_id = tx.get(EDGES, (directory_id, name))
             child = None if child_id is None else tx.get(INODES, child_id)
             if child is None or not child.is_directory:
                 return
             at, directory_id = f"{at}{name}/", child.id
-        self._open.append((at, self._children(at, directory_id, names[-1])))
+        self._open.append((at, children_after(self._tx, directory_id, names[-1])))
 
     def next(self) -> tuple[str, Inode] | None:
         """Return the next position and its inode; None at the end."""
@@ -52,26 +42,22 @@ class KeyOrderWalk:
 
     def enter(self, at: str, directory: Inode) -> None:
         """Continue with the content of the directory that was returned last."""
-        self._open.append((at, self._children(at, directory.id, "")))
+        self._open.append((at, children_after(self._tx, directory.id, "")))
 
-    def _children(self, at: str, directory_id: int, after: str) -> Iterator[tuple[str, Inode]]:
-        names = self._names_in(at)
-        if names is None:
-            return in_key_order(self._by_name(directory_id, after))
-        ids = (self._tx.get(EDGES, (directory_id, name)) for name in names)
-        inodes = (inode_of(self._tx, child_id) for child_id in ids if child_id is not None)
-        by_position = {inode.name + ("/" if inode.is_directory else ""): inode for inode in inodes}
-        return ((position, by_position[position]) for position in sorted(by_position) if position > after)
 
-    def _by_name(self, directory_id: int, after: str) -> Iterator[tuple[str, bool, Inode]]:
-        tx = self._tx
-        for name in before_by_name(after):
-            child_id = tx.get(EDGES, (directory_id, name))
-            child = None if child_id is None else tx.get(INODES, child_id)
-            if child is not None and child.is_directory:
-                yield name, True, child
-        # Names such as `a-b` sort after `a`, but before the position `a/`.
-        first = after if after.endswith("/") or not after else after + "\0"
-        for name, child_id in children(tx, directory_id, first):
-            child = inode_of(tx, child_id)
-            yield name, child.is_directory, child
+def children_after(tx: ReadTx, directory_id: int, after: str) -> Iterator[tuple[str, Inode]]:
+    """Yield the children of a directory behind a position, with their positions."""
+    return in_key_order(_by_name(tx, directory_id, after))
+
+
+def _by_name(tx: ReadTx, directory_id: int, after: str) -> Iterator[tuple[str, bool, Inode]]:
+    for name in before_by_name(after):
+        child_id = tx.get(EDGES, (directory_id, name))
+        child = None if child_id is None else tx.get(INODES, child_id)
+        if child is not None and child.is_directory:
+            yield name, True, child
+    # Names such as `a-b` sort after `a`, but before the position `a/`.
+    first = after if after.endswith("/") or not after else after + "\0"
+    for name, child_id in children(tx, directory_id, first):
+        child = inode_of(tx, child_id)
+        yield name, child.is_directory, child

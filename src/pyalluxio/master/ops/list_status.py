@@ -6,7 +6,7 @@ so paths that are created or deleted meanwhile may or may not be seen, but no ot
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from typing import Any
 
 from msgspec import Struct, field
@@ -16,10 +16,13 @@ from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import info_of
+from pyalluxio.master.ops.list_children import NAMESPACE, Children, Folder, Unlisted
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.acl import EXECUTE, READ
-from pyalluxio.master.state.inode_tree import ancestors, children, lookup, path_of
-from pyalluxio.master.state.tx import EDGES, INODES
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
+from pyalluxio.master.state.inode_tree import ancestors, lookup, path_of
+from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.tx import INODES
 
 PAGE_INFOS = 1000  # read in one step of the loop
 
@@ -28,6 +31,9 @@ class ListRequest(Struct):
     path: str
     recursive: bool = False
     exclude_mount_info: bool = False
+    with_ids: bool = True
+    name_prefix: str = ""
+    start_after: str | None = None
 
 
 class PartialListRequest(ListRequest):
@@ -38,7 +44,6 @@ class PartialListRequest(ListRequest):
     """
 
     offset_id: int | None = None
-    start_after: str | None = None
     offset_count: int | None = None
     batch_size: int | None = None
     prefix: str = ""
@@ -53,7 +58,7 @@ class PartialList(Struct):
 class Frame(Struct, frozen=True):
     """A directory that is being listed: its children after the name `after` are still to come."""
 
-    directory_id: int
+    directory_id: int  # STAND_IN_ID: it is found by its name
     path: str
     after: str
 
@@ -62,13 +67,25 @@ Cursor = tuple[Frame, ...]  # from the listed directory down
 
 
 class Page(Struct):
-    """Part of a listing; `cursor` is None when nothing follows."""
+    """Part of a listing; `cursor` is None when nothing follows.
+
+    is_full   another entry follows for certain
+    unlisted  it ends because the storage has to be asked for what follows
+    """
 
     infos: list[Any] = field(default_factory=list)
     cursor: Cursor | None = None
+    is_full: bool = False
+    unlisted: Unlisted | None = None
 
 
-def page(context: ReadContext, request: ListRequest, cursor: Cursor | None = None, count_max: int = PAGE_INFOS) -> Page:
+def page(
+    context: ReadContext,
+    request: ListRequest,
+    cursor: Cursor | None = None,
+    count_max: int = PAGE_INFOS,
+    source: Children = NAMESPACE,
+) -> Page:
     """Return the infos of one step, at most `count_max` and perhaps none; without a cursor, the first ones.
 
     Raises:  AccessDenied: READ on the path, or EXECUTE on the directory unless recursive; FileDoesNotExist;
@@ -78,13 +95,15 @@ def page(context: ReadContext, request: ListRequest, cursor: Cursor | None = Non
         cursor, of_file = _start(context, request)
         if cursor is None:
             return Page([of_file])
-    result = Page()
-    result.cursor, _ = _walk(context, request, list(cursor), result.infos, count_max, "", StepBudget(count_max))
-    return result
+        if cursor and request.start_after:
+            cursor = tuple(_after_path(request, cursor[0], request.start_after))
+    return _walk(context, request, source, cursor, count_max, request.name_prefix, StepBudget(count_max))
 
 
-def partial(context: ReadContext, request: PartialListRequest) -> Generator[None, ReadContext, PartialList]:
-    """Return one batch of a listing, from the offset that the request names; it yields between steps.
+def partial(
+    context: ReadContext, request: PartialListRequest, source: Children = NAMESPACE
+) -> Generator[Unlisted | None, ReadContext, PartialList]:
+    """Return one batch of a listing, from the offset that the request names; between steps, yield what it waits for.
 
     If the offset is the path itself or above it, the listing starts at the beginning.
 
@@ -102,26 +121,38 @@ def partial(context: ReadContext, request: PartialListRequest) -> Generator[None
     if started is None:
         is_after = request.start_after and not _is_above(request.start_after, request.path)
         return PartialList([] if is_after else [of_file], False, 1)
-    directory = context.tx.get(INODES, started[0].directory_id) if started else None
-    count = -1 if request.recursive or directory is None else directory.child_count
     if not started:
-        return PartialList([], False, count)
+        return PartialList([], False, -1)
     stack = list(started)
     if request.offset_id is not None:
         stack = _after_inode(context, request, started[0], request.offset_id, prefix)
     elif request.start_after:
-        stack = _after_path(context, request, started[0], request.start_after)
+        stack = _after_path(request, started[0], request.start_after)
     infos: list[Any] = []
     to_skip = max(0, request.offset_count or 0)
     limit = (1 << 62) if request.batch_size is None else request.batch_size
+    cursor = tuple(stack)
     while True:
-        rest, is_full = _walk(context, request, stack, infos, to_skip + limit, prefix, StepBudget(PAGE_INFOS))
-        skipped_count = min(to_skip, len(infos))
-        del infos[:skipped_count]
-        to_skip -= skipped_count
-        if rest is None or is_full:
-            return PartialList(infos, is_full, count)
-        stack, context = list(rest), (yield)
+        step = _walk(context, request, source, cursor, to_skip + limit - len(infos), prefix, StepBudget(PAGE_INFOS))
+        infos += step.infos[to_skip:]
+        to_skip = max(0, to_skip - len(step.infos))
+        if step.cursor is None or step.is_full or (step.unlisted and infos and not request.with_ids):
+            break
+        cursor, context = step.cursor, (yield step.unlisted)
+    # The first batch tells its reader how large the directory is.
+    is_first = request.with_ids and not prefix and stack == list(started)
+    while True:
+        started, of_file = _start(context, request)  # the storage may have shown that it is gone
+        if started is None:
+            return PartialList([of_file], False, 1)
+        if request.recursive:
+            return PartialList(infos, step.cursor is not None, -1)
+        top = Folder(inode_of(context.tx, started[0].directory_id), request.path)
+        try:
+            count = source.counted(context, top, StepBudget(PAGE_INFOS), is_entered=is_first).child_count
+            return PartialList(infos, step.cursor is not None, count)
+        except Unlisted as unlisted:
+            context = yield unlisted.with_traceback(None)
 
 
 def _start(context: ReadContext, request: ListRequest) -> tuple[Cursor | None, Any]:
@@ -141,49 +172,88 @@ def _start(context: ReadContext, request: ListRequest) -> tuple[Cursor | None, A
     return (Frame(inode.id, request.path, ""),), None
 
 
+class _Open(Struct):
+    """A frame within one step; `rest` are its remaining children."""
+
+    folder: Folder
+    path: str
+    after: str
+    rest: Iterator[tuple[str, Inode | None]]
+
+
 def _walk(
     context: ReadContext,
     request: ListRequest,
-    stack: list[Frame],
-    infos: list[Any],
+    source: Children,
+    cursor: Cursor,
     count_max: int,
     prefix: str,
     budget: StepBudget,
-) -> tuple[Cursor | None, bool]:
-    """Append infos for one step; return where to continue, None at the end, and whether more than `count_max` match."""
-    tx = context.tx
-    is_limited = bool(context.terms.paths)
-    while stack:
-        frame = stack.pop()
-        after = frame.after
-        for name, child_id in children(tx, frame.directory_id, after and after + "\0"):
+) -> Page:
+    """Return up to `count_max` infos of one step."""
+    found, names, bits = Page(), prefix.split("/"), _to_enter(context)
+    stack: list[_Open] = []
+
+    def enter(folder: Folder, path: str, after: str) -> None:
+        begin = names[len(stack)] if len(stack) < len(names) else ""
+        stack.append(_Open(folder, path, after, source.by_name(context, folder, after, begin)))
+
+    def read_on(frame: _Open) -> bool:
+        """Read a directory until it ends, or one in it is entered; False if the step ends first."""
+        for name, child in frame.rest:
             if budget.is_spent:
-                return (*stack, Frame(frame.directory_id, frame.path, after)), False
-            before, after = after, name
+                return False
             budget.charge(frame.path)
-            if name.endswith(".tmp") and paths.is_temporary(name):
-                continue  # a temporary file gets another name when it is complete
-            path = paths.join(frame.path, name)
-            is_listed, is_entered = _fits(path, request.path, prefix) if prefix else (True, True)
-            if (not is_listed and not is_entered) or (is_limited and not context.terms.shows(path)):
-                continue
-            child = tx.get(INODES, child_id)
-            if child is None:
-                continue
-            if is_listed:
-                if len(infos) >= count_max:
-                    return (*stack, Frame(frame.directory_id, frame.path, before)), True
-                infos.append(info_of(context, child, path, exclude_mount_info=request.exclude_mount_info))
-            if (
-                request.recursive
-                and is_entered
-                and child.is_directory
-                and checks.may(context, child, _to_enter(context))
-            ):
-                stack.append(Frame(frame.directory_id, frame.path, name))
-                stack.append(Frame(child_id, path, ""))
-                break
-    return None, False
+            path, below = paths.join(frame.path, name), None
+            is_listed, is_on_way = _fits(path, request.path, prefix) if prefix else (True, True)
+            if not is_on_way:
+                break  # only the first of these names can be a directory of the prefix
+            # A temporary file gets another name when it is complete.
+            if child is not None and not (name.endswith(".tmp") and paths.is_temporary(name)):
+                if is_listed and len(found.infos) >= count_max:
+                    found.is_full = True
+                    return False
+                if child.is_directory and request.recursive and checks.may(context, child, bits):
+                    below = frame.folder.below(child)
+                if is_listed and child.is_directory:
+                    child = source.counted(context, frame.folder.below(child), budget, is_entered=below is not None)
+                if is_listed:
+                    found.infos.append(info_of(context, child, path, exclude_mount_info=request.exclude_mount_info))
+            frame.after = name
+            if below is not None:
+                enter(below, path, "")
+                return True
+        stack.pop()
+        return True
+
+    try:
+        for folder, frame in _folders(context, source, cursor):
+            enter(folder, frame.path, frame.after)
+    except Unlisted as unlisted:
+        return Page(cursor=cursor, unlisted=unlisted.with_traceback(None))
+    try:
+        while stack and read_on(stack[-1]):
+            pass
+    except Unlisted as unlisted:
+        found.unlisted = unlisted.with_traceback(None)
+    found.cursor = tuple(Frame(each.folder.inode.id, each.path, each.after) for each in stack) or None
+    stack.clear()  # its iterators belong to this view
+    return found
+
+
+def _folders(context: ReadContext, source: Children, cursor: Cursor) -> Iterator[tuple[Folder, Frame]]:
+    """Yield the directories of a cursor as they are now, down to the first that is gone or may not be entered."""
+    folder: Folder | None = None
+    for frame in cursor:
+        inode = None if frame.directory_id == STAND_IN_ID else context.tx.get(INODES, frame.directory_id)
+        if inode is not None:
+            is_child = folder is not None and inode.parent_id == folder.inode.id
+            folder = folder.below(inode) if folder and is_child else Folder(inode, path_of(context.tx, inode))
+        else:
+            folder = None if folder is None else source.directory(context, folder, paths.name(frame.path))
+            if folder is None or not checks.may(context, folder.inode, _to_enter(context)):
+                return
+        yield folder, frame
 
 
 def _to_enter(context: ReadContext) -> int:
@@ -218,7 +288,7 @@ def _after_inode(
         raise FileDoesNotExist(f'Inode {inode_id} is no longer a direct child of "{request.path}".')
     if prefix and not paths.relative(path_of(context.tx, inode), request.path).startswith(prefix):
         raise InvalidArgument(f'Inode {inode_id} is not under the prefix "{prefix}".')
-    return _stack_after(context, request, top, [node.name for node in below])
+    return _stack_after(request, top, [node.name for node in below])
 
 
 def _ids_above(context: ReadContext, top: Frame) -> list[int]:
@@ -226,7 +296,7 @@ def _ids_above(context: ReadContext, top: Frame) -> list[int]:
     return [] if inode is None else [above.id for above in ancestors(context.tx, inode)]
 
 
-def _after_path(context: ReadContext, request: PartialListRequest, top: Frame, start_after: str) -> list[Frame]:
+def _after_path(request: ListRequest, top: Frame, start_after: str) -> list[Frame]:
     """Return the stack that continues after a path, whether or not that exists."""
     rest = start_after
     if start_after.startswith(paths.ROOT):
@@ -239,7 +309,7 @@ def _after_path(context: ReadContext, request: PartialListRequest, top: Frame, s
     names = _names_below(rest)
     if not names:
         return [top]
-    return _stack_after(context, request, top, names)
+    return _stack_after(request, top, names)
 
 
 def _is_above(text: str, path: str) -> bool:
@@ -273,19 +343,9 @@ def _names_below(text: str) -> list[str]:
     return names
 
 
-def _stack_after(context: ReadContext, request: PartialListRequest, top: Frame, names: list[str]) -> list[Frame]:
-    stack: list[Frame] = []
-    directory_id, path = top.directory_id, top.path
-    for name in names:
-        stack.append(Frame(directory_id, path, name))
-        if not request.recursive:
-            return stack
-        path = paths.join(path, name)
-        child_id = context.tx.get(EDGES, (directory_id, name))
-        inode = None if child_id is None else context.tx.get(INODES, child_id)
-        if inode is None or not inode.is_directory or not checks.may(context, inode, _to_enter(context)):
-            return stack
-        directory_id = inode.id
-    # The last name is a directory: its children come right after it.
-    stack.append(Frame(directory_id, path, ""))
+def _stack_after(request: ListRequest, top: Frame, names: list[str]) -> list[Frame]:
+    """Return the stack after a relative path. If that is a directory, its children come right after it."""
+    stack = [Frame(top.directory_id, top.path, names[0])]
+    for after in [*names[1:], ""] if request.recursive else ():
+        stack.append(Frame(STAND_IN_ID, paths.join(stack[-1].path, stack[-1].after), after))
     return stack

@@ -34,7 +34,7 @@ from pyalluxio.master.ops.stored_etag import ETAG, etag_of
 from pyalluxio.master.ops.stored_permissions import loaded_acl, recorded_acl, shared_mode
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import features, loaded
-from pyalluxio.master.state.inode import NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, UNKNOWN_LENGTH, Inode
+from pyalluxio.master.state.inode import NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_TTL, STAND_IN_ID, UNKNOWN_LENGTH, Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri
@@ -210,6 +210,11 @@ def problem_of(name: str, status: FoundStatus, options: LoadOptions) -> str | No
             f"its {status.length_bytes} bytes are more than {BLOCKS_MAX} blocks of {options.block_size_bytes} bytes; "
             "raise alluxio.user.block.size.bytes.default"
         )
+    return problem_of_name(name)
+
+
+def problem_of_name(name: str) -> str | None:
+    """Return why no path of the namespace can have a name, None if one can."""
     if name in ("", ".", ".."):
         return "the name is empty or a relative one"
     if _UNSPEAKABLE.search(name):
@@ -273,12 +278,50 @@ def _acl_of(
     return loaded_acl(parent, status.owner, status.group, mode, is_directory=is_directory)
 
 
+def _acl_of_directory(
+    context: ReadContext, parent: Inode, name: str, status: FoundStatus, mount: MountInfo
+) -> tuple[acls.Acl, acls.Acl | None]:
+    if parent.name == CONFLICTS_FOLDER:  # it is named after its owner, and private; see `conflicts`
+        return acls.plain(unquote(name, "latin-1"), status.group, 0o700), None
+    return _acl_of(context, parent, status, mount, is_directory=True)
+
+
+class StandIns:
+    """Makes what `add` would make of the objects in one directory, without ids and blocks; nothing is stored."""
+
+    def __init__(self, context: ReadContext, parent: Inode, path: str, listed_ms: int) -> None:
+        self._context = context
+        self._parent = parent
+        self._mount = context.mounts.mount_of(path)
+        self._listed_ms = listed_ms
+        self._file_acl: acls.Acl | None = None  # the same for all objects
+
+    def of(self, status: FoundStatus) -> Inode:
+        context, parent, default_acl, xattr = self._context, self._parent, None, None
+        if status.is_directory:
+            acl, default_acl = _acl_of_directory(context, parent, status.name, status, self._mount)
+        else:
+            acl = self._file_acl = (
+                self._file_acl or _acl_of(context, parent, status, self._mount, is_directory=False)[0]
+            )
+        if status.content_hash is not None:
+            xattr = {ETAG: etag_of(status.content_hash, is_opaque=status.is_hash_opaque)}
+        modified_ms = self._listed_ms if status.last_modified_ms is None else status.last_modified_ms
+        return Inode(
+            *(STAND_IN_ID, parent.id, status.name, status.is_directory, self._listed_ms, modified_ms, modified_ms),
+            *(acl, PERSISTED, parent.pinned),
+            xattr=xattr,
+            ufs_fingerprint=status.fingerprint,
+            default_acl=default_acl,
+            length_bytes=status.length_bytes,
+            completed=not status.is_directory,
+        )
+
+
 def _add_directory(
     context: OpContext, parent: Inode, path: str, status: FoundStatus, mount: MountInfo, options: LoadOptions
 ) -> int:
-    acl, default_acl = _acl_of(context, parent, status, mount, is_directory=True)
-    if parent.name == CONFLICTS_FOLDER:  # it is named after its owner, and private; see `conflicts`
-        acl, default_acl = acls.plain(unquote(paths.name(path), "latin-1"), status.group, 0o700), None
+    acl, default_acl = _acl_of_directory(context, parent, paths.name(path), status, mount)
     modified = context.now_ms if status.last_modified_ms is None else status.last_modified_ms
     inode_id = context.ids.directory(context.tx, context.emit)
     context.emit(

@@ -48,11 +48,13 @@ class Area(Struct, frozen=True):
     """What is compared: a directory, `recursive` with everything below it in the same mount.
 
     only_new  paths that exist here already are not compared
+    loads     False: new objects get no inodes, and stay in the page of their listing
     """
 
     path: str
     recursive: bool
     only_new: bool = False
+    loads: bool = True
 
 
 class Part(Struct, frozen=True):
@@ -130,7 +132,7 @@ class _Comparison:
         # Directories whose children were not all known before, and will be once the comparison leaves them.
         self._unlisted: list[str] = []
         if area.recursive and "/" in part.after:
-            above = _unlisted_above(context, area, part.after)
+            above = unlisted_above(context, area, part.after)
             self._unlisted = [at for at, inode_id in above if at and inode_id in part.begun]
 
     def step(self, context: ReadContext) -> bool:
@@ -266,13 +268,13 @@ def begun_at_end(context: ReadContext, area: Area, part: Part, is_touched: Calla
     is_touched  whether a path may have changed since the storage was listed
     """
     assert part.upto is not None
-    above = _unlisted_above(context, area, part.upto)
+    above = unlisted_above(context, area, part.upto)
     # Everything below a touched directory counts as touched, and each test walks a whole path.
     untouched = above[: bisect_left(above, True, key=lambda each: is_touched(path_of(area, each[0])))]
     return tuple(inode_id for at, inode_id in untouched if not part.after or at > part.after or inode_id in part.begun)
 
 
-def _unlisted_above(context: ReadContext, area: Area, position: str) -> list[tuple[str, int]]:
+def unlisted_above(context: ReadContext, area: Area, position: str) -> list[tuple[str, int]]:
     """Return the positions and ids of the directories above a position whose children are not all known, top-down."""
     try:
         found = lookup(context.tx, path_of(area, position[: position.rfind("/") + 1] if area.recursive else ""))
@@ -289,6 +291,63 @@ def _unlisted_above(context: ReadContext, area: Area, position: str) -> list[tup
 def is_reserved(name: str) -> bool:
     """Return whether a name belongs to a temporary file, or to a folder for uploads or files being persisted."""
     return name in (PERSISTENCE_FOLDER, BOOKKEEPING) or paths.is_temporary(name)
+
+
+class Directories:
+    """The directories of an area in one view or transaction, each looked up once."""
+
+    def __init__(self, context: ReadContext, area: Area) -> None:
+        self._context = context
+        self._area = area
+        self._directories: dict[str, Inode | None] = {}
+
+    def at(self, at: str) -> Inode | None:
+        """Return the directory at a position; None if it was deleted, or is a file here."""
+        unknown = [] if at in self._directories else [at]
+        while unknown and unknown[-1] and (above := _split(unknown[-1])[0]) not in self._directories:
+            unknown.append(above)
+        for position in reversed(unknown):
+            found: Inode | None
+            if position:
+                above, name = _split(position)
+                parent = self._directories[above]
+                child_id = None if parent is None else self._context.tx.get(EDGES, (parent.id, name))
+                found = None if child_id is None else inode_of(self._context.tx, child_id)
+            else:
+                found = lookup(self._context.tx, self._area.path).inode
+            self._directories[position] = found if found is not None and found.is_directory else None
+        return self._directories[at]
+
+
+def sort_out(
+    context: ReadContext, area: Area, differences: Sequence[Difference], must_load: Callable[[str, FoundStatus], bool]
+) -> Generator[None, ReadContext, tuple[list[Difference], set[str]]]:
+    """Return the differences to apply although new objects stay unloaded, and the positions of all new paths.
+
+    A directory gets its new children nevertheless if it has all others, is pinned, or does not count as stored yet.
+    """
+    to_apply, new = [], set()
+    directories, budget = Directories(context, area), StepBudget(4 * COMPARED_AT_ONCE)
+    for difference in differences:
+        at, found = difference.at, difference.found
+        if budget.must_yield_before(at):
+            context = yield
+            directories = Directories(context, area)
+        if found is None:
+            continue
+        parent = directories.at(_split(at)[0])
+        if parent is not None and context.tx.get(EDGES, (parent.id, found.name)) is not None:
+            to_apply.append(difference)
+            continue
+        new.add(at)
+        if parent is not None and (
+            parent.direct_children_loaded
+            or parent.pinned
+            or parent.persistence_state != PERSISTED
+            or must_load(at, found)
+        ):
+            to_apply.append(difference)
+    return to_apply, new
 
 
 # --- applying ------------------------------------------------------------------------------------------------------
@@ -333,27 +392,10 @@ class _Chunk:
         self._area = area
         self._options = options
         self._applied = applied
-        self._directories: dict[str, Inode | None] = {}
-
-    def _directory(self, at: str) -> Inode | None:
-        """Return the directory at a position; None if it was deleted, or is a file here."""
-        unknown = [] if at in self._directories else [at]
-        while unknown and unknown[-1] and (above := _split(unknown[-1])[0]) not in self._directories:
-            unknown.append(above)
-        for position in reversed(unknown):
-            found: Inode | None
-            if position:
-                above, name = _split(position)
-                parent = self._directories[above]
-                child_id = None if parent is None else self._context.tx.get(EDGES, (parent.id, name))
-                found = None if child_id is None else inode_of(self._context.tx, child_id)
-            else:
-                found = lookup(self._context.tx, self._area.path).inode
-            self._directories[position] = found if found is not None and found.is_directory else None
-        return self._directories[at]
+        self._directories = Directories(context, area)
 
     def mark_listed(self, at: str) -> None:
-        directory = self._directory(at)
+        directory = self._directories.at(at)
         if directory is None or self._is_touched(path_of(self._area, at)):
             return  # if it was replaced, the listing is that of another directory
         now = inode_of(self._context.tx, directory.id)
@@ -362,7 +404,7 @@ class _Chunk:
 
     def apply(self, at: str, found: FoundStatus) -> None:
         above, name = _split(at)
-        parent = self._directory(above)
+        parent = self._directories.at(above)
         if parent is None:
             return
         context, applied = self._context, self._applied
@@ -409,9 +451,8 @@ class _Chunk:
         context, applied = self._context, self._applied
         if parent.persistence_state != PERSISTED:
             load_metadata.mark_stored(context, parent, path_of(self._area, above))
-            self._directories.clear()
+            self._directories = Directories(context, self._area)
             parent = inode_of(context.tx, parent.id)
-            self._directories[above] = parent
         applied.changed += 1
         return load_metadata.add(context, parent, path, found, self._options)
 

@@ -14,6 +14,7 @@ from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.path import STICKY
 
+STAND_IN_ID: Final = -1  # of an object that a listing shows without loading it
 NO_TTL: Final = -1
 NO_REPLICATION_MAX: Final = -1
 NO_PERSIST_JOB: Final = -1

@@ -91,7 +91,7 @@ class GcsObjects(ObstoreObjects):
                 self._keys.page, prefix, delimited=delimited, page_max=PAGE_KEYS, after=token, start_after=after
             )
             page, token = await listed(self.hedged.send(LISTING, request), self._place)
-            yield page
+            yield Page(page.objects, page.prefixes, is_last=not token)
             if not token:
                 return
 

@@ -253,7 +253,7 @@ class ObjectUfs(Ufs):
             async for page in listing:
                 is_there = is_there or bool(page.objects or page.prefixes)
                 if is_there:  # some services begin with an empty page although more follow
-                    yield TreePage(tree.entries(page))
+                    yield TreePage(tree.entries(page), is_last=page.is_last)
         except UnsortedListing as error:
             self.has_current_pages = False
             log.warning("%s Its folders are listed one by one from now on.", error)

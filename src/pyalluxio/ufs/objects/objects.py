@@ -51,6 +51,7 @@ class Page(Struct, frozen=True):
 
     objects: Sequence[Stored]
     prefixes: Sequence[str] = ()
+    is_last: bool = False  # False if that is not known
 
 
 class Permissions(Struct, frozen=True):

@@ -358,7 +358,7 @@ class S3Objects(ObstoreObjects):
             # A page of one object only shows whether a directory exists.
             if page_max > 1 and await self._are_opaque(objects):
                 objects = [replace(each, is_hash_opaque=True) for each in objects]
-            yield Page(objects, prefixes)
+            yield Page(objects, prefixes, is_last=not found.get("IsTruncated"))
             if not found.get("IsTruncated"):
                 return
             if is_v1:

@@ -549,7 +549,7 @@ class ListStatusPResponse(_message.Message):
     def __init__(self, fileInfos: _Optional[_Iterable[_Union[FileInfo, _Mapping]]] = ..., unanswered: _Optional[str] = ...) -> None: ...
 
 class ListStatusPOptions(_message.Message):
-    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength")
+    __slots__ = ("loadDirectChildren", "loadMetadataType", "commonOptions", "recursive", "loadMetadataOnly", "disableAreDescendantsLoadedCheck", "excludeMountInfo", "messageLength", "withoutIds", "namePrefix", "resumeAfter")
     LOADDIRECTCHILDREN_FIELD_NUMBER: _ClassVar[int]
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -558,6 +558,9 @@ class ListStatusPOptions(_message.Message):
     DISABLEAREDESCENDANTSLOADEDCHECK_FIELD_NUMBER: _ClassVar[int]
     EXCLUDEMOUNTINFO_FIELD_NUMBER: _ClassVar[int]
     MESSAGELENGTH_FIELD_NUMBER: _ClassVar[int]
+    WITHOUTIDS_FIELD_NUMBER: _ClassVar[int]
+    NAMEPREFIX_FIELD_NUMBER: _ClassVar[int]
+    RESUMEAFTER_FIELD_NUMBER: _ClassVar[int]
     loadDirectChildren: bool
     loadMetadataType: LoadMetadataPType
     commonOptions: FileSystemMasterCommonPOptions
@@ -566,7 +569,10 @@ class ListStatusPOptions(_message.Message):
     disableAreDescendantsLoadedCheck: bool
     excludeMountInfo: bool
     messageLength: int
-    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ...) -> None: ...
+    withoutIds: bool
+    namePrefix: str
+    resumeAfter: str
+    def __init__(self, loadDirectChildren: _Optional[bool] = ..., loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., recursive: _Optional[bool] = ..., loadMetadataOnly: _Optional[bool] = ..., disableAreDescendantsLoadedCheck: _Optional[bool] = ..., excludeMountInfo: _Optional[bool] = ..., messageLength: _Optional[int] = ..., withoutIds: _Optional[bool] = ..., namePrefix: _Optional[str] = ..., resumeAfter: _Optional[str] = ...) -> None: ...
 
 class ListStatusPRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -583,7 +583,7 @@ async def test_an_epoch_after_a_fail_over_waits_for_one_listing() -> None:
             await master.status(f"/{key}")
         assert await length(master, f"/{files[-1]}") == new
         await until(lambda: not master.master.metadata.in_background)
-    assert methods(bucket) == {"HEAD": 15, "LIST": 4}
+    assert methods(bucket) == {"HEAD": 15, "LIST": 3}
 
 
 async def test_a_busy_tree_leaves_out_a_folder_with_an_interval() -> None:

@@ -7,6 +7,9 @@ There are two kinds of evidence, each with the time at which the storage was ask
   either about its children or about everything below it. Each page of a listing is a span, so a page after
   `start-after` is evidence for its own range, and the first page of a long listing is older than the last.
 
+A span can carry its page. Then the namespace was right about its inodes, and the page has the objects without one.
+Deletions and renames through the cluster do not reach pages, so their times are kept beside them; see `removed`.
+
 Changes by the cluster reach the namespace at once, so they leave the evidence valid. For example, if `/run` was absent
 at 10:00:00 and a client has created `/run/a` since, then `/run/b` is known to be absent as of 10:00:00. The exceptions
 are changes after which the storage may have paths that the namespace lacks, such as a mount; `forget` records those.
@@ -21,17 +24,20 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 
 from msgspec import Struct
 
 from pyalluxio import path as paths
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.ufs.key_order import LAST
+from pyalluxio.master.ops.listed_page import ListedPage
+from pyalluxio.master.ops.load_metadata import FoundStatus
+from pyalluxio.ufs.key_order import END as END
+from pyalluxio.ufs.key_order import among_children
 
 NEVER_S = -math.inf
-END = LAST * 2  # follows every position
+REMOVALS_MAX = 100_000
 _COSTED_MAX = 64  # spans that are added up for the cost of a listing
 
 # Whether the listings are recursive that can contain a path.
@@ -45,6 +51,8 @@ class Span(Struct, frozen=True, gc=False):
 
     page_count  1 for a full page, 0 for the rest of a listing
     waited_s    how long the storage took for it
+    page        its entries, unless they all have inodes
+    is_compared  False: it only shows which names exist, and confirms no inode
     """
 
     after: str
@@ -52,6 +60,46 @@ class Span(Struct, frozen=True, gc=False):
     asked_s: float
     page_count: int = 0
     waited_s: float = 0.0
+    page: ListedPage | None = None
+    is_compared: bool = True
+
+    def part(self, after: str, upto: str) -> Span:
+        """Return a part, which counts as free so that no cost is counted twice."""
+        return Span(after, upto, self.asked_s, page=self.page, is_compared=self.is_compared)
+
+
+class Segment(Struct, frozen=True):
+    """A span of the listing of `directory`, as seen from the folder at the position `folder`.
+
+    end   the span's last position within that folder, or END
+    upto  the child that this position is in
+    """
+
+    directory: str
+    recursive: bool
+    span: Span
+    folder: str
+    end: str
+    upto: str
+
+    def children(self, after: str) -> Sequence[str]:
+        """Return the positions of the children in its page, behind a position."""
+        return () if self.span.page is None else self.span.page.children(self.folder, after, self.upto)
+
+    def status(self, child: str) -> FoundStatus | None:
+        return None if self.span.page is None else self.span.page.status(self.folder, child)
+
+
+def segment_of(directory: str, span: Span, folder: str, *, recursive: bool) -> Segment:
+    end = span.upto[len(folder) :] if span.upto.startswith(folder) else END
+    return Segment(directory, recursive, span, folder, end, among_children(end))
+
+
+class Listed(Struct, frozen=True):
+    """What the youngest listing says about a path without an inode; `status` is None if it does not exist."""
+
+    segment: Segment
+    status: FoundStatus | None
 
 
 class _Marks:
@@ -93,9 +141,10 @@ class _Marks:
 
 
 class SyncTimes:
-    """The evidence of one leadership. It keeps up to `capacity` checks, and as many spans."""
+    """The evidence of one leadership. It keeps up to `capacity` checks, as many spans, and pages up to a size."""
 
-    def __init__(self, capacity: int) -> None:
+    def __init__(self, capacity: int, page_bytes_max: int = 0) -> None:
+        self._page_bytes_max = page_bytes_max
         self._capacity = capacity
         self._stamp_s = NEVER_S
         # Increases whenever evidence becomes invalid before its time, for callers that cache answers.
@@ -112,6 +161,11 @@ class SyncTimes:
         # By (directory, recursive); sorted, and without overlaps.
         self._spans: OrderedDict[tuple[str, bool], list[Span]] = OrderedDict()
         self._span_count = 0
+        # Oldest first: the listing of each page, and the span with which it came. Younger ones may have cut that.
+        self._pages: OrderedDict[ListedPage, tuple[tuple[str, bool], Span]] = OrderedDict()
+        self.page_bytes = 0
+        self._removed_s: OrderedDict[str, float] = OrderedDict()
+        self._last_removal_s = self._lost_removal_s = NEVER_S
         self._invalid = _Marks(self._capacity)
         self._forgotten = _Marks(self._capacity)
         self._stale = _Marks(self._capacity)
@@ -131,16 +185,60 @@ class SyncTimes:
 
     def listed(self, directory: str, span: Span, *, recursive: bool) -> None:
         """Record a part of a listing; where it overlaps with others, the younger one counts."""
-        if span.upto <= span.after:
+        if span.upto <= span.after or not self.is_usable(span):
             return
-        self.on_listed(directory, span, recursive)
+        if span.is_compared:
+            self.on_listed(directory, span, recursive)
         spans = self._spans.pop((directory, recursive), [])
         self._span_count -= len(spans)
-        _insert(spans, span)
+        covered = _insert(spans, span)
         self._spans[directory, recursive] = spans
         self._span_count += len(spans)
+        if span.page is not None:
+            self.version += 1  # the status of a directory counts the children in pages
+            self._pages[span.page] = (directory, recursive), span
+            self.page_bytes += span.page.size_bytes
         while self._span_count > self._capacity:
-            self._span_count -= len(self._spans.popitem(last=False)[1])
+            dropped = self._spans.popitem(last=False)[1]
+            self._span_count -= len(dropped)
+            covered += dropped
+        for page in (each.page for each in (*covered, span)):
+            if page is not None and page in self._pages and not self._indexes_of(page):
+                self._drop(page)
+        while self.page_bytes > self._page_bytes_max:
+            self._drop(next(iter(self._pages)))
+
+    def _indexes_of(self, page: ListedPage) -> list[int]:
+        key, whole = self._pages[page]
+        spans = self._spans.get(key, [])
+        near = range(bisect_right(spans, whole.after, key=_upto), bisect_right(spans, whole.upto, key=_upto))
+        return [index for index in near if spans[index].page is page]
+
+    def _drop(self, page: ListedPage) -> None:
+        """Remove a page with its spans: without it, they would deny its objects."""
+        key, _ = self._pages[page]
+        for index in reversed(self._indexes_of(page)):
+            del self._spans[key][index]
+            self._span_count -= 1
+        if not self._spans.get(key):
+            self._spans.pop(key, None)
+        del self._pages[page]
+        self.page_bytes -= page.size_bytes
+
+    def removed(self, path: str, now_s: float, *, is_directory: bool) -> None:
+        """Record that a file or a whole directory is gone, whatever the pages that were requested so far say."""
+        path += "/" * is_directory
+        self._removed_s.pop(path, None)
+        self._removed_s[path] = self._last_removal_s = self.stamp(now_s)
+        if len(self._removed_s) > REMOVALS_MAX:
+            for _ in range(REMOVALS_MAX // 10 + 1):
+                _, self._lost_removal_s = self._removed_s.popitem(last=False)
+            for page in [page for page, (_, span) in self._pages.items() if not self.is_usable(span)]:
+                self._drop(page)
+
+    def is_usable(self, span: Span) -> bool:
+        """Return False if a span has a page, and the removals since then are no longer all known."""
+        return span.page is None or span.asked_s > self._lost_removal_s
 
     def whole(self, path: str, asked_s: float) -> None:
         """Record that the namespace was right about a path and everything below it, for example as it was absent."""
@@ -217,11 +315,20 @@ class SyncTimes:
         spans = self._spans.get((directory, True))
         return _asked_s(spans, path[len(directory) + (directory != paths.ROOT) :]) if spans else NEVER_S
 
-    def confirmed_upto(self, directory: str, top: str, after: str, since_s: float, *, recursive: bool) -> str:
-        """Return how far a listing from behind `after` has evidence later than `since_s`: `after` itself up to END."""
+    def confirmed_upto(
+        self, directory: str, top: str, after: str, since_s: float, *, recursive: bool, is_loaded: bool = True
+    ) -> str:
+        """Return how far a listing from behind `after` has evidence later than `since_s`: `after` itself up to END.
+
+        is_loaded  all its entries must have inodes
+        """
+
+        def counts(span: Span) -> bool:
+            return span.asked_s > since_s and not (is_loaded and span.page) and span.is_compared
+
         sources = list(self._listings_of(directory, top, recursive=recursive))
         while after != END:
-            reached = max((_reached(spans, prefix, after, since_s) for spans, prefix in sources), default=after)
+            reached = max((_reached(spans, prefix, after, counts) for spans, prefix, _ in sources), default=after)
             if reached != END and not recursive and "/" in reached:
                 reached = reached[: reached.index("/") + 1]
             if reached <= after:
@@ -236,13 +343,110 @@ class SyncTimes:
         rest = spans[first : first + _COSTED_MAX]
         return 1 + sum(span.page_count for span in rest), sum(span.waited_s for span in rest)
 
-    def _listings_of(self, directory: str, top: str, *, recursive: bool) -> Iterator[tuple[list[Span], str]]:
-        """Yield the listings that can contain the content of a directory, each with the position of that directory."""
+    def _listings_of(
+        self, directory: str, top: str, *, recursive: bool
+    ) -> Iterator[tuple[list[Span], str, tuple[str, bool]]]:
+        """Yield the listings that can contain the content of a directory: spans, its position in them, and key."""
         if not recursive and (spans := self._spans.get((directory, False))):
-            yield spans, ""
+            yield spans, "", (directory, False)
         for at in _upwards(directory, top):
             if spans := self._spans.get((at, True)):
-                yield spans, "" if at == directory else f"{paths.relative(directory, at)}/"
+                yield spans, "" if at == directory else f"{paths.relative(directory, at)}/", (at, True)
+
+    # --- pages -----------------------------------------------------------------------------------------------------
+
+    def segment(
+        self, directory: str, top: str, after: str, since_s: float, *, is_compared: bool, skips_content: bool = True
+    ) -> Segment | None:
+        """Return the youngest span after `since_s` that continues a directory behind a position in it.
+
+        skips_content  of a subdirectory at that position, so that the span reaches a later child
+        """
+        youngest = None
+        for spans, prefix, (listed, recursive) in self._listings_of(directory, top, recursive=False):
+            at = prefix + after + END if skips_content and after.endswith("/") else prefix + after
+            index = bisect_right(spans, at, key=_upto)
+            span = spans[index] if index < len(spans) else None
+            if span and span.after <= at and span.asked_s > since_s and (span.is_compared or not is_compared):
+                youngest, since_s = segment_of(listed, span, prefix, recursive=recursive), span.asked_s
+        return None if youngest and skips_content and youngest.upto == after else youngest
+
+    def _segment_at(self, directory: str, top: str, child: str) -> Segment | None:
+        """Return the youngest span that contains the position of a child."""
+        youngest, since_s = None, NEVER_S
+        for spans, prefix, (listed, recursive) in self._listings_of(directory, top, recursive=False):
+            index = bisect_left(spans, prefix + child, key=_upto)
+            if index < len(spans) and (span := spans[index]).after < prefix + child and span.asked_s > since_s:
+                youngest, since_s = segment_of(listed, span, prefix, recursive=recursive), span.asked_s
+        return youngest
+
+    def entry(self, path: str, top: str) -> Listed | None:
+        """Return what listings of any age say about a path without an inode; None if none that is valid reaches it."""
+        directory, name, listed = paths.parent(path), paths.name(path), None
+        since_s = self.since_s(path, Descendants.NONE, NEVER_S)
+        is_covered = path != top
+        for child in (name, f"{name}/") if is_covered else ():
+            segment = self._segment_at(directory, top, child)
+            if segment is None or segment.span.asked_s <= since_s:
+                is_covered = False
+            elif (listed := Listed(segment, self.shown(segment, directory, top, child))).status is not None:
+                return listed
+        return listed if is_covered else None
+
+    def pages_below(self, path: str, top: str, *, recursive: bool) -> list[Segment]:
+        """Return the valid parts of pages with a directory's children, or with anything below it; parents first."""
+        found = []
+        for spans, prefix, (listed, is_recursive) in self._listings_of(path, top, recursive=False):
+            first, last = (bisect_right(spans, at, key=_upto) for at in (prefix, prefix + END))
+            for span in spans[first : last + 1]:
+                if span.page is not None and (recursive or prefix in span.page.folders):
+                    part = span.part(max(span.after, prefix), min(span.upto, prefix + END)) if prefix else span
+                    found.append(segment_of(listed, part, "", recursive=is_recursive))
+        below = {key for key, _ in self._pages.values() if paths.is_below(key[0], path)} if recursive else ()
+        for key in sorted(below):
+            found += [segment_of(key[0], span, "", recursive=key[1]) for span in self._spans[key] if span.page]
+        return [
+            each
+            for each in found
+            if each.span.after < each.span.upto
+            and each.span.asked_s > self.since_s(max(path, each.directory, key=len), Descendants.NONE, NEVER_S)
+        ]
+
+    def is_unloaded(self, path: str, top: str) -> bool:
+        """Return whether a page has a path without an inode, so that no evidence means that it is absent."""
+        listed = self.entry(path, top) if self._pages else None
+        return listed is not None and listed.status is not None
+
+    def shown(self, segment: Segment, directory: str, top: str, child: str) -> FoundStatus | None:
+        """Return a page's entry, unless it was removed since, or the other position of its name hides it."""
+        status = segment.status(child)
+        if status is None or self.is_removed(directory.rstrip("/") + "/" + child, segment.span.asked_s):
+            return None
+        if status.length_bytes:
+            return status
+        # An object hides the directory of its name, unless it is empty.
+        other = status.name if status.is_directory else f"{child}/"
+        is_inside = segment.span.after < segment.folder + other <= segment.span.upto
+        beside = segment if is_inside else self._segment_at(directory, top, other)
+        twin = None if beside is None else beside.status(other)
+        return status if twin is None or not (twin.is_directory or twin.length_bytes) else None
+
+    def existing(self, segment: Segment, directory: str, after: str) -> Sequence[str]:
+        """Return the children in a page behind a position, without those that were removed since."""
+        asked_s, children, inside = segment.span.asked_s, segment.children(after), directory.rstrip("/") + "/"
+        if self._last_removal_s < asked_s:
+            return children
+        if self.is_removed(inside, asked_s):
+            return ()
+        return [at for at in children if self._removed_s.get(inside + at, NEVER_S) < asked_s]
+
+    def is_removed(self, position: str, since_s: float) -> bool:
+        """Return whether an absolute position, or a directory above it, was removed after a time."""
+        while self._last_removal_s > since_s and position:
+            if self._removed_s.get(position, NEVER_S) > since_s:
+                return True
+            position = position[: position.rfind("/", 0, -1) + 1]
+        return False
 
 
 def _upwards(path: str, top: str) -> Iterator[str]:
@@ -258,7 +462,7 @@ def _asked_s(spans: list[Span], name: str) -> float:
     asked_s = math.inf
     for position in (name, name + "/"):
         index = bisect_left(spans, position, key=_upto)
-        if index == len(spans) or (span := spans[index]).after >= position:
+        if index == len(spans) or (span := spans[index]).after >= position or not span.is_compared:
             return NEVER_S
         if span.asked_s < asked_s:
             asked_s = span.asked_s
@@ -267,12 +471,12 @@ def _asked_s(spans: list[Span], name: str) -> float:
     return asked_s
 
 
-def _reached(spans: list[Span], prefix: str, after: str, since_s: float) -> str:
-    """Return the end of the unbroken run of young spans behind `prefix + after`, relative to `prefix`."""
+def _reached(spans: list[Span], prefix: str, after: str, counts: Callable[[Span], bool]) -> str:
+    """Return the end of the unbroken run of spans that count behind `prefix + after`, relative to `prefix`."""
     at = prefix + after
     for index in range(bisect_right(spans, at, key=_upto), len(spans)):
         span = spans[index]
-        if span.after > at or span.asked_s <= since_s:
+        if span.after > at or not counts(span):
             break
         at = span.upto
         if not at.startswith(prefix):
@@ -280,8 +484,8 @@ def _reached(spans: list[Span], prefix: str, after: str, since_s: float) -> str:
     return at[len(prefix) :]
 
 
-def _insert(spans: list[Span], new: Span) -> None:
-    """Add a span. The remainder of a span that it cuts counts as free, so that no cost is counted twice."""
+def _insert(spans: list[Span], new: Span) -> list[Span]:
+    """Add a span; return those that it has overlapped."""
     first = last = bisect_right(spans, new.after, key=_upto)
     merged: list[Span] = []
     after = new.after
@@ -289,14 +493,15 @@ def _insert(spans: list[Span], new: Span) -> None:
         last += 1
         if old.asked_s > new.asked_s:
             if old.after > after:
-                merged.append(Span(after, old.after, new.asked_s))
+                merged.append(new.part(after, old.after))
             merged.append(old)
             after = old.upto
             continue
         if old.after < new.after:
-            merged.append(Span(old.after, new.after, old.asked_s))
+            merged.append(old.part(old.after, new.after))
         if old.upto > new.upto:
-            merged.append(Span(new.upto, old.upto, old.asked_s))
+            merged.append(old.part(new.upto, old.upto))
     if after < new.upto:
-        merged.append(new if after == new.after else Span(after, new.upto, new.asked_s))
-    spans[first:last] = sorted(merged, key=_upto)
+        merged.append(new if after == new.after else new.part(after, new.upto))
+    overlapped, spans[first:last] = spans[first:last], sorted(merged, key=_upto)
+    return overlapped

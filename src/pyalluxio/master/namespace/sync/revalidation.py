@@ -2,8 +2,8 @@
 
 `max_ages` says how old an answer may be, `sync_times` how old it is, `busy_trees` when one listing should confirm many
 files, and `asked_folders` when one should load many. This module sends the requests. Calls that need the same request
-share it, and a caller that goes away does not cancel it. Paths under a sync interval are compared by `ufs_sync`
-instead, except for the pages of a listing.
+share it, and a listing ends with the last of them. Paths under a sync interval are compared by `ufs_sync` instead,
+except for the pages of a listing.
 """
 
 from __future__ import annotations
@@ -29,13 +29,14 @@ from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders, Pag
 from pyalluxio.master.namespace.freshness.busy_trees import BusyTrees, Tree
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, SyncTimes
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, StorageFailed, Wanted
 from pyalluxio.master.namespace.sync.sync_portion import SyncTally
 from pyalluxio.master.namespace.sync.tree_sync import FULL_PAGE, TreeSync
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.forget_vanished import is_under_way
+from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.mount_table import MountInfo, MountTable, is_local
@@ -48,6 +49,8 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 SWEEP_WAIT_S = 5.0  # how long a call waits for the listing of a busy tree before it asks for its own file
+# After so many lookups in a kept page, the rest is loaded at once: that is far cheaper than a commit for each.
+PAGE_USES = 50
 FOLDERS_MAX = 10_000  # whose missing names are remembered
 PROBES_MAX = 32  # missing names in one folder, within the age of listings, that opens ask the storage for
 
@@ -82,9 +85,10 @@ class _Subject(Struct, frozen=True):
     parent: Inode | None = None
 
 
-class _Flight(Struct, frozen=True):
+class _Flight(Struct):
     began_s: float
     task: asyncio.Task[Any]
+    caller_count: int = 0
 
 
 class _Folder(Struct):
@@ -230,8 +234,10 @@ class Revalidation:
         now_s, subject = self.now_s(), _subject_of(context, path)
         if descendants and subject.inode is not None and subject.inode.is_directory:
             recursive = descendants is Descendants.ALL
-            since_s = self._listing_since_s(path, subject.inode, "", ages, now_s, recursive=recursive)
+            since_s = self.listing_since_s(path, subject.inode, "", ages, now_s, recursive=recursive)
             return self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END
+        if subject.inode is None and self._times.is_unloaded(subject.path, top):
+            return True
         return self._times.confirmed_s(subject.path, top) <= self._status_since_s(subject, path, ages, now_s)
 
     def is_young(self, context: ReadContext, path: str) -> bool:
@@ -245,9 +251,10 @@ class Revalidation:
         since_s = self._times.since_s(path, Descendants.NONE, now_s - age_s)
         return self._times.since_s(subject.path, Descendants.NONE, since_s, is_missing=subject.inode is None)
 
-    def _listing_since_s(
+    def listing_since_s(
         self, path: str, directory: Inode, after: str, ages: Ages, now_s: float, *, recursive: bool
     ) -> float:
+        """Return the time after which the pages of a listing from behind a position must date."""
         page_count, waited_s = self._times.cost(path, after, recursive=recursive)
         if not after:
             page_count = max(page_count, math.ceil(directory.child_count / PAGE_ENTRIES))
@@ -268,15 +275,15 @@ class Revalidation:
             if await self._ensure_status(path, top, wanted, ages, now_s):
                 self._found_by_name(path, ages, was_free=wanted.reader is not None and wanted.reader.has_content)
             return
-        directory = await self._directory(path, top, wanted, ages, now_s)
+        directory = await self.directory(path, top, wanted, ages, now_s)
         if directory is None:
             return
         recursive = descendants is Descendants.ALL
-        since_s = self._listing_since_s(path, directory, "", ages, now_s, recursive=recursive)
+        since_s = self.listing_since_s(path, directory, "", ages, now_s, recursive=recursive)
         if self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END:
-            await self._list(path, "", wanted, since_s, recursive=recursive, is_whole=True)
+            await self._list(Area(path, recursive), "", wanted, since_s, is_whole=True)
 
-    async def _directory(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> Inode | None:
+    async def directory(self, path: str, top: str, wanted: Wanted, ages: Ages, now_s: float) -> Inode | None:
         """Return the directory to list, or None once it is certain that there is none. Its listing confirms it."""
         inode = self._inode(path)
         if inode is None or not inode.is_directory:
@@ -295,10 +302,14 @@ class Revalidation:
         check_count, has_looked_up = 0, False
         # A second check is needed if another call has loaded the path meanwhile, from an older answer.
         while check_count < 2:
+            await self.load_listed(path, wanted)
             with self._master.view() as context:
                 subject = _subject_of(context, path)
             inode, since_s = subject.inode, self._status_since_s(subject, path, ages, now_s)
-            if self._times.confirmed_s(subject.path, top) > since_s or paths.is_temporary(subject.path):
+            is_unloaded = inode is None and self._times.is_unloaded(subject.path, top)
+            if (self._times.confirmed_s(subject.path, top) > since_s and not is_unloaded) or paths.is_temporary(
+                subject.path
+            ):
                 break
             if inode is not None and (subject.path == top or _is_own(inode)):
                 self._times.checked(subject.path, now_s)  # no answer of the storage would change it
@@ -309,8 +320,13 @@ class Revalidation:
                     await self._list_for_name(subject.path, subject.parent, top, wanted, ages, since_s)
                 elif (tree := self._use(subject.path, top, ages, now_s, NEVER_S)) is not None:
                     await self._wait_for_sweep(tree, subject.path, top, since_s)
-                elif inode is not None and inode.direct_children_loaded and ages.may_reuse and not ages.is_interval:
-                    await self._list_for_time(subject.path, inode, wanted, since_s)
+                elif (
+                    inode is not None
+                    and ages.may_reuse
+                    and not ages.is_interval
+                    and self._is_small(subject.path, inode, top)
+                ):
+                    await self._list_for_time(subject.path, wanted, since_s)
                 continue
             check_count += 1
             checked = path if inode is None else subject.path
@@ -335,7 +351,7 @@ class Revalidation:
             subject = _subject_of(context, path)
             if not ages.opens_ask or subject.inode is not None or paths.is_temporary(subject.path):
                 return
-            if self._times.confirmed_s(subject.path, top) > now_s:
+            if self._times.confirmed_s(subject.path, top) > now_s and not self._times.is_unloaded(subject.path, top):
                 return
             folder = self._folder(paths.parent(subject.path))
             if folder.probed_s < now_s - ages.listing_s:
@@ -369,28 +385,37 @@ class Revalidation:
         """
         directory = paths.parent(path)
         folder = self._folder(directory)
-        is_small = parent.child_count < FULL_PAGE
-        is_known = (
-            parent.direct_children_loaded
-            or parent.persistence_state != PERSISTED
-            or self._times.confirmed_upto(directory, top, "", NEVER_S, recursive=False) == END
-        )
+        first = self._times.segment(directory, top, "", NEVER_S, is_compared=False)
+        is_small = parent.child_count < FULL_PAGE and (first is None or len(first.children("")) < FULL_PAGE)
+        is_known = parent.persistence_state != PERSISTED or self._is_small(directory, parent, top)
         if not ages.listing_s or not ((is_small and is_known) or folder.missed_s > since_s):
             return
-        if not is_small and (folder.listed_s > since_s or not self._storage_lists_pages(directory)):
+        if not is_small and (folder.listed_s > since_s or not self.lists_pages(directory)):
             return
         folder.listed_s = self.now_s()
         after = "" if is_small else just_before(paths.name(path))
         await self._try_page(directory, after, wanted, since_s)
 
-    async def _list_for_time(self, path: str, directory: Inode, wanted: Wanted, since_s: float) -> None:
+    def _is_small(self, path: str, inode: Inode, top: str) -> bool:
+        """Return whether a path is a directory whose last listing took less than a page."""
+        if not inode.is_directory or inode.child_count >= FULL_PAGE:
+            return False
+        after, count = "", 0
+        while not inode.direct_children_loaded and after != END:
+            segment = self._times.segment(path, top, after, NEVER_S, is_compared=False)
+            if segment is None or (count := count + len(segment.children(after))) >= FULL_PAGE:
+                return False
+            after = segment.upto
+        return True
+
+    async def _list_for_time(self, path: str, wanted: Wanted, since_s: float) -> None:
         """Confirm a small folder by its listing: that is one request instead of two, and new names change its time."""
-        if directory.child_count < FULL_PAGE and self._storage_lists_pages(path):
+        if self.lists_pages(path):
             await self._try_page(path, "", wanted, since_s)
 
     async def _try_page(self, directory: str, after: str, wanted: Wanted, since_s: float) -> None:
         try:
-            await self._list(directory, after, wanted, since_s, recursive=False, is_whole=False)
+            await self.list_page(Area(directory, recursive=False, loads=False), after, wanted, since_s)
         except StorageFailed as error:
             if error.may_pass:
                 raise  # after a refusal to list, the name itself may still be allowed
@@ -401,38 +426,48 @@ class Revalidation:
             self._folders.popitem(last=False)
         return folder
 
-    def _storage_lists_pages(self, path: str) -> bool:
+    def lists_pages(self, path: str) -> bool:
         """Return whether the storage can begin a listing at any key."""
         with self._master.view() as context:
             mount = context.mounts.mount_of(path)
-        return self._master.under_storages.of_mount(mount.mount_id).has_current_pages
+        with suppress(AlluxioError):  # its requests report why it cannot be opened
+            return self._master.under_storages.of_mount(mount.mount_id).has_current_pages
+        return False
 
     # --- pages of listings -----------------------------------------------------------------------------------------
 
-    async def ensure_page(self, path: str, after: str, wanted: Wanted, now_s: float, *, recursive: bool) -> str:
-        """Make the listing of a directory young enough from behind a position on; return up to where, at most END.
+    async def list_page(self, area: Area, after: str, wanted: Wanted, since_s: float) -> list[Span]:
+        """Compare about one page from behind a position, by a request that began after `since_s`."""
+        return await self._list(area, after, wanted, since_s, is_whole=False)
 
-        now_s  when the call arrived, from `now_s`
+    async def load_page(self, segment: Segment, wanted: Wanted) -> None:
+        """Give all entries of a kept page inodes. Raises like `ensure`."""
+        load = partial(self._trees.load_page, segment, self._by_age(segment.directory, wanted))
+        await self._once(segment.span, NEVER_S, load)
 
-        Raises:   like `ensure`.
+    async def load_listed(self, path: str, wanted: Wanted, descendants: Descendants = Descendants.NONE) -> None:
+        """Load what kept pages have of a path and its `descendants` in its mount. Raises like `ensure`.
+
+        The inodes are as old as their pages, so from here on a call proceeds as if the listing had loaded them.
         """
+        if not self._times.page_bytes:
+            return
         with self._master.view() as context:
-            ages, top = self.ages_at(context, path, wanted, Descendants.ALL if recursive else Descendants.ONE)
-        directory = await self._directory(path, top, wanted, ages, now_s)
-        if directory is None:
-            return END
-        since_s = self._listing_since_s(path, directory, after, ages, now_s, recursive=recursive)
-        upto = self._times.confirmed_upto(path, top, after, since_s, recursive=recursive)
-        if upto > after:
-            return upto
-        return await self._list(path, after, wanted, since_s, recursive=recursive, is_whole=False)
+            _, top = self.ages_at(context, path, wanted)
+            is_missing = _subject_of(context, path).inode is None
+        segment = await self._trees.load_entry(path, top, self._by_age(path, wanted)) if is_missing else None
+        if segment is not None and (page := segment.span.page) is not None:
+            page.use_count += 1
+            if page.use_count == PAGE_USES:
+                self.start(self._load_ahead(segment), "load-page")
+        recursive = descendants is Descendants.ALL
+        for segment in self._times.pages_below(path, top, recursive=recursive) if descendants else ():
+            await self.load_listed(segment.directory, wanted)
+            await self.load_page(segment, wanted)
 
-    def known_upto(self, path: str, after: str, *, recursive: bool) -> str:
-        """Return up to where the storage has listed a directory from behind a position, however long ago."""
-        with self._master.view() as context:
-            top = context.mounts.mount_of(path).path
-        since_s = self._times.since_s(path, Descendants.ALL if recursive else Descendants.ONE, NEVER_S)
-        return self._times.confirmed_upto(path, top, after, since_s, recursive=recursive)
+    async def _load_ahead(self, segment: Segment) -> None:
+        with suppress(AlluxioError):  # each lookup reports its own error
+            await self.load_page(segment, Wanted())
 
     # --- requests --------------------------------------------------------------------------------------------------
 
@@ -448,28 +483,26 @@ class Revalidation:
         change_count = await self._check_path(path, wanted)
         self.counts.changes += change_count
 
-    async def _list(
-        self, path: str, after: str, wanted: Wanted, since_s: float, *, recursive: bool, is_whole: bool
-    ) -> str:
-        async def list_now() -> str:
+    async def _list(self, area: Area, after: str, wanted: Wanted, since_s: float, *, is_whole: bool) -> list[Span]:
+        async def list_now() -> list[Span]:
             self.counts.listings += 1
-            return await self._compare(path, after, wanted, SyncTally(), recursive=recursive, is_whole=is_whole)
+            return await self._compare(area, after, wanted, SyncTally(), is_whole=is_whole)
 
-        return await self._once((path, after, recursive, is_whole), since_s, list_now)
+        return await self._once((area, after, is_whole), since_s, list_now, ends_with_callers=True)
 
     async def _compare(
-        self, path: str, after: str, wanted: Wanted, tally: SyncTally, *, recursive: bool, is_whole: bool
-    ) -> str:
-        upto = await self._trees.compare_from(
-            path, after, self._by_age(path, wanted), tally, recursive=recursive, is_whole=is_whole
-        )
+        self, area: Area, after: str, wanted: Wanted, tally: SyncTally, *, is_whole: bool = False
+    ) -> list[Span]:
+        spans = await self._trees.compare_from(area, after, self._by_age(area.path, wanted), tally, is_whole=is_whole)
         self.counts.changes += tally.change_count
         if tally.failures:
             failed, reason = tally.failures[0]
             raise StorageFailed(f'"{failed}" cannot be compared with its under storage: {reason}')
-        return upto
+        return spans
 
-    async def _once(self, key: Hashable, since_s: float, request: Callable[[], Awaitable[T]]) -> T:
+    async def _once(
+        self, key: Hashable, since_s: float, request: Callable[[], Awaitable[T]], *, ends_with_callers: bool = False
+    ) -> T:
         """Return the result of a request; one under way with the same key is shared if it began after `since_s`."""
 
         async def run() -> T:
@@ -489,7 +522,13 @@ class Revalidation:
                 flight.task.add_done_callback(partial(self._landed, key))
             else:
                 self.counts.shared += 1
-            await asyncio.wait((flight.task,))
+            flight.caller_count += 1
+            try:
+                await asyncio.wait((flight.task,))
+            finally:
+                flight.caller_count -= 1
+                if ends_with_callers and not flight.caller_count and flight.task.cancel():
+                    flight.began_s = NEVER_S  # a later caller waits for its end, and asks again
         if flight.task.cancelled():
             raise self._master.not_serving()
         result: T = flight.task.result()
@@ -516,7 +555,7 @@ class Revalidation:
         if not ages.may_reuse or ages.is_interval or (inode := self._inode(path)) is None:
             return
         directory = paths.parent(path)
-        if not self._storage_lists_pages(path):
+        if not self.lists_pages(path):
             return
         page = self._asked.found(
             directory, paths.name(path), self.now_s(), is_directory=inode.is_directory, was_free=was_free
@@ -529,15 +568,14 @@ class Revalidation:
         try:
             if self._is_uniform(directory):
                 self.counts.ahead_pages += 1
-                upto = await self._compare(
-                    directory, page.after, Wanted(), tally, recursive=page.recursive, is_whole=False
-                )
+                area = Area(directory, page.recursive, loads=False)
+                upto = (await self._compare(area, page.after, Wanted(), tally))[-1].upto
         except AlluxioError as error:
             self.counts.failures += not isinstance(error, NotLeader)
             log.debug("%s was not listed ahead of time: %s", directory, error)
         finally:
             path_count = tally.file_count + tally.directory_count
-            asked.listed(directory, page, upto, path_count, tally.change_count - tally.deleted_count)
+            asked.listed(directory, page, upto, path_count, tally.new_count)
 
     # --- busy trees ------------------------------------------------------------------------------------------------
 
@@ -561,14 +599,15 @@ class Revalidation:
         try:
             # Pages that expire during this pass are left to the next, so that it ends.
             since_s = self._times.since_s(tree.path, Descendants.NONE, self.now_s() - tree.round_s)
-            after = ""
-            while (after := self._times.confirmed_upto(tree.path, top, after, since_s, recursive=True)) != END:
+            after, area = "", Area(tree.path, recursive=True, loads=False)
+            confirmed_upto = partial(self._times.confirmed_upto, tree.path, top, recursive=True, is_loaded=False)
+            while (after := confirmed_upto(after, since_s)) != END:
                 if tree.credit < 1 or self.busy.trees.get(tree.path) is not tree:
                     return
                 tally = SyncTally()
-                after = await self._compare(tree.path, after, Wanted(), tally, recursive=True, is_whole=False)
-                request_count = 1 if self._storage_lists_pages(tree.path) else 1 + tally.directory_count
-                tree.pay(request_count, tally.change_count - tally.deleted_count)
+                after = (await self._compare(area, after, Wanted(), tally))[-1].upto
+                request_count = 1 if self.lists_pages(tree.path) else 1 + tally.directory_count
+                tree.pay(request_count, tally.new_count)
                 self.counts.ahead_pages += request_count
                 sweeps[tree.path].set()
                 sweeps[tree.path] = asyncio.Event()

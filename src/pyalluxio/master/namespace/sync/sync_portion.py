@@ -45,14 +45,23 @@ class SyncPortion(Struct, frozen=True):
 
 
 class SyncTally(Struct):
-    """The counts of a portion that is being compared; `deleted_count` is a part of `change_count`."""
+    """The counts of a portion that is being compared; `deleted_count` is a part of `change_count`.
+
+    unloaded_count  new objects that got no inode, and were in no earlier page
+    """
 
     file_count: int = 0
     directory_count: int = 0
     change_count: int = 0
     deleted_count: int = 0
+    unloaded_count: int = 0
     failed_count: int = 0
     failures: list[tuple[str, str]] = field(default_factory=list)
+
+    @property
+    def new_count(self) -> int:
+        """The paths that were unknown, or different."""
+        return self.change_count - self.deleted_count + self.unloaded_count
 
     def failed(self, path: str, reason: str) -> None:
         """Count a path that could not be compared."""

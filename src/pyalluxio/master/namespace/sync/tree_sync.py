@@ -3,6 +3,9 @@
 The next page is requested while one is compared. No lock is held: that would stop all writers in a large folder.
 Instead, paths that clients change after a page was requested are compared one by one under a lock, and so are paths
 that are missing in the page. Each page that was compared completely becomes evidence in `sync_times`.
+
+New objects of a bucket need not be loaded. Their page is then kept with the evidence, and they are loaded from it,
+without a request, when a call needs their inodes.
 """
 
 from __future__ import annotations
@@ -10,29 +13,35 @@ from __future__ import annotations
 import asyncio
 import functools
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, Busy, DiskFull, InvalidPath, NotLeader, UfsFileDoesNotExist
-from pyalluxio.journal.entries import PERSISTED
+from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
 from pyalluxio.master.namespace.freshness.paths_in_use import PathsInUse
-from pyalluxio.master.namespace.freshness.sync_times import END, Span, SyncTimes
+from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes, segment_of
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed, Wanted, found_status
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of, place_of
-from pyalluxio.master.ops import sync_tree
+from pyalluxio.master.ops import load_metadata, sync_tree
+from pyalluxio.master.ops.context import OpContext
+from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.sync_tree import Applied, Area, Difference, Part, path_of
 from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.interface import PAGE_ENTRIES, Entries, TreePage, Ufs, UnsortedListing
+from pyalluxio.ufs.key_order import among_children
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 
 log = logging.getLogger(__name__)
@@ -42,6 +51,7 @@ PORTION_S = 1.0
 FULL_PAGE = PAGE_ENTRIES * 9 // 10
 LOOKS_AT_ONCE = 16
 _CONVERTED_AT_ONCE = 500
+_BEGUN_MAX = 16  # the deepest directories above a page, which may become complete with it
 
 
 class PathResult(Struct, frozen=True):
@@ -82,6 +92,13 @@ class TreeSync:
         self._report_conflict = report_conflict
         self.in_use = PathsInUse()
         self._applying_count = 0
+        self._listings: set[Listing] = set()
+        self._loading: dict[TouchedPaths, Mapping[str, FoundStatus]] = {}  # from kept pages, by path
+
+    @property
+    def is_comparing(self) -> bool:
+        """Whether a page is being compared or loaded."""
+        return bool(self._listings or self._loading)
 
     async def until_visible(self) -> None:
         """Wait until the paths that listings have added so far are committed; at once, unless one is adding some."""
@@ -109,16 +126,44 @@ class TreeSync:
             area = self._next_mount(path, area)
 
     async def compare_from(
-        self, path: str, after: str, wanted: Wanted, tally: SyncTally, *, recursive: bool, is_whole: bool
-    ) -> str:
-        """Compare a directory within its mount, from behind a position; return the last position compared, or END.
+        self, area: Area, after: str, wanted: Wanted, tally: SyncTally, *, is_whole: bool
+    ) -> list[Span]:
+        """Compare a directory within its mount, from behind a position; return spans that cover what was compared.
 
         is_whole  up to the end, instead of about one page
 
         Raises:   StorageFailed; NotLeader; Busy.
         """
-        last = await self._compare(Area(path, recursive), Place(path, after), wanted, tally, None, pauses=not is_whole)
-        return END if last is None else last.after
+        spans: list[Span] = []
+        asked_s = self._times.stamp(self._master.clock.monotonic_s())
+        async with self.in_use.using(area.path, Descendants.ALL if area.recursive else Descendants.ONE):
+            place = Place(area.path, after, self._begun(area, after))
+            last = await self._compare_pages(area, place, wanted, tally, None, spans=None if is_whole else spans)
+        reached, upto = spans[-1].upto if spans else after, END if last is None else last.after
+        return spans if spans and reached == upto else [*spans, Span(reached, upto, asked_s)]
+
+    def _begun(self, area: Area, after: str) -> tuple[int, ...]:
+        """Return the ids of the directories above a position whose children before it are all loaded."""
+        if not (after and area.loads):
+            return ()
+        with self._master.view() as context:
+            top = context.mounts.mount_of(area.path).path
+            above = sync_tree.unlisted_above(context, area, after)[-_BEGUN_MAX:]
+
+        def is_loaded(at: str) -> bool:
+            path = path_of(area, at)
+            since_s = self._times.since_s(path, Descendants.ONE, NEVER_S)
+            child = ""
+            for _ in range(PAGE_ENTRIES):
+                if child >= among_children(after[len(at) :]):
+                    return True
+                segment = self._times.segment(path, top, child, since_s, is_compared=False)
+                if segment is None or segment.span.page is not None:
+                    break
+                child = segment.upto
+            return False
+
+        return tuple(inode_id for at, inode_id in above if is_loaded(at))
 
     async def portion(self, path: str, cursor: str, wanted: Wanted, portion_s: float = PORTION_S) -> SyncPortion:
         """Compare a part of everything below a directory, from a cursor on, for `portion_s` or longer.
@@ -147,14 +192,31 @@ class TreeSync:
         return Area(later[0], recursive=True, only_new=area.only_new) if later else None
 
     async def _compare(
-        self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None, *, pauses: bool = False
+        self,
+        area: Area,
+        place: Place,
+        wanted: Wanted,
+        tally: SyncTally,
+        end_s: float | None,
+        *,
+        spans: list[Span] | None = None,
     ) -> Place | None:
-        """Compare a directory from a place on; return where it stopped at `end_s` or paused, None at the end."""
+        """Compare a directory from a place on; return where it stopped at `end_s` or paused, None at the end.
+
+        spans  it pauses after about one page, and appends the spans of a bucket with their pages
+        """
         async with self.in_use.using(area.path, Descendants.ALL if area.recursive else Descendants.ONE):
-            return await self._compare_pages(area, place, wanted, tally, end_s, pauses=pauses)
+            return await self._compare_pages(area, place, wanted, tally, end_s, spans=spans)
 
     async def _compare_pages(
-        self, area: Area, place: Place, wanted: Wanted, tally: SyncTally, end_s: float | None, *, pauses: bool
+        self,
+        area: Area,
+        place: Place,
+        wanted: Wanted,
+        tally: SyncTally,
+        end_s: float | None,
+        *,
+        spans: list[Span] | None,
     ) -> Place | None:
         with self._master.view() as context:
             inode = inode_at(context.tx, area.path)
@@ -167,12 +229,15 @@ class TreeSync:
         health.check(what)
         # A bucket's pages are current; those of other storages may contain entries that were read earlier.
         after, begun = place.after, place.begun
-        listing = Listing(ufs, ufs_path, area, after, self._master, self._times, pauses=pauses)
+        listing = Listing(ufs, ufs_path, area, after, self._master, self._times, pauses=spans is not None)
+        listing.loaded += self._loading.values()
+        self._listings.add(listing)
+        spans = spans if ufs.has_current_pages else None
+        area = area if spans is not None else replace(area, loads=True)
         unreadable: dict[str, str] = {}
         asked_s = listing.began_s  # the end of a listing is known from its last page
         try:
             while True:
-                failed_count = tally.failed_count
                 try:
                     page = await health.ask(listing.next, what)
                 except UfsFileDoesNotExist:
@@ -188,9 +253,7 @@ class TreeSync:
                     return await self._compare(area, Place(area.path), wanted, tally, end_s)
                 if page is None:
                     rest = Part((), after, None, unreadable.keys(), begun)
-                    await self._compare_part(area, rest, wanted, tally, listing)
-                    if not (area.only_new or unreadable or tally.failed_count > failed_count):
-                        self._times.listed(area.path, Span(after, END, asked_s), recursive=area.recursive)
+                    await self._take(area, rest, Span(after, END, asked_s), wanted, tally, listing, spans)
                     return None
                 for at, reason in page.unreadable.items():
                     log.warning("%s could not be compared with its under storage: %s", path_of(area, at), reason)
@@ -199,15 +262,24 @@ class TreeSync:
                 unreadable |= page.unreadable
                 if not page.entries:
                     continue
-                if after == place.after and area.recursive:
-                    await self._load_way(area, after, page.entries[0][0], wanted)
+                is_first = after == place.after and area.recursive and area.loads
+                if is_first and await self._load_way(area, after, page.entries[0][0], wanted):
+                    # Their locks have made the whole page doubtful: one more listing is cheaper than its lookups.
+                    return await self._compare(
+                        area, place, wanted, tally, end_s, spans=[] if spans is None and listing.pauses else spans
+                    )
                 upto, asked_s = page.entries[-1][0], listing.asked_s
-                part = Part(await _converted(ufs, page.entries), after, upto, unreadable.keys(), begun)
-                await self._compare_part(area, part, wanted, tally, listing)
-                if not (area.only_new or unreadable or tally.failed_count > failed_count):
-                    span = Span(after, upto, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s)
-                    self._times.listed(area.path, span, recursive=area.recursive)
-                    self._times.checked(area.path, asked_s)
+                is_last = page.is_last and spans is not None
+                part = Part(
+                    await _converted(ufs, page.entries), after, None if is_last else upto, unreadable.keys(), begun
+                )
+                kept = None if spans is None else await self._packed(ufs, page.entries, part, wanted)
+                span = Span(
+                    after, part.upto or END, asked_s, int(len(page.entries) >= FULL_PAGE), listing.waited_s, kept
+                )
+                await self._take(area, part, span, wanted, tally, listing, spans)
+                if is_last:
+                    return None
                 with self._master.view() as context:
                     begun = sync_tree.begun_at_end(context, area, part, listing.touched.covers)
                 after = upto
@@ -219,21 +291,24 @@ class TreeSync:
         except (StalePlan, InvalidPath):
             return None  # the directory was deleted meanwhile, or replaced by a file
         finally:
+            self._listings.discard(listing)
             await listing.close()
 
-    async def _load_way(self, area: Area, after: str, first: str, wanted: Wanted) -> None:
-        """Load the directories in which a listing begins: it does not name them, and they may be unknown here."""
+    async def _load_way(self, area: Area, after: str, first: str, wanted: Wanted) -> bool:
+        """Load the directories in which a listing begins, which it does not name; return whether any was unknown."""
         at = after[: after.rfind("/") + 1]
         while not first.startswith(at):
             at = at[: at.rfind("/", 0, -1) + 1]
-        directory, budget = area.path, LoopBudget()
+        directory, budget, has_loaded = area.path, LoopBudget(), False
         for name in at.split("/")[:-1]:
             directory = paths.join(directory, name)
             await budget.spend(directory)
             if not self._is_directory(directory):
                 await self._compare_path(directory, wanted)
-            if not self._is_directory(directory):
-                return  # a file hides it
+                if not self._is_directory(directory):
+                    break  # a file hides it
+                has_loaded = True
+        return has_loaded
 
     def _is_directory(self, path: str) -> bool:
         with self._master.view() as context:
@@ -246,8 +321,110 @@ class TreeSync:
         except AlluxioError as error:
             raise StorageFailed(f"{ufs_path} cannot be listed: {error}", may_pass=False) from error
 
-    async def _compare_part(self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, listing: Listing) -> None:
+    async def _packed(self, ufs: Ufs, entries: Entries, part: Part, wanted: Wanted) -> ListedPage:
+        """Return the entries of a part that can be loaded."""
+        page = ListedPage(entries[0][1], functools.partial(found_status, ufs), self._master.clock.now_ms())
+        options, budget = self._options_of(wanted), LoopBudget(PAGE_ENTRIES)
+        for at, found in part.found:
+            if budget.must_yield_before(at):
+                await asyncio.sleep(0)
+            if not (sync_tree.is_reserved(found.name) or load_metadata.problem_of(found.name, found, options)):
+                page.add(at, found)
+        return page
+
+    async def _take(
+        self,
+        area: Area,
+        part: Part,
+        span: Span,
+        wanted: Wanted,
+        tally: SyncTally,
+        listing: Listing,
+        spans: list[Span] | None,
+    ) -> None:
+        """Compare a part, and record it as evidence if that has succeeded."""
+        failed_count = tally.failed_count
+        new = await self._compare_part(area, part, wanted, tally, listing, has_page=spans is not None)
+        if part.unreadable or tally.failed_count > failed_count or (area.only_new and spans is None):
+            return
+        span = replace(span, is_compared=not area.only_new)
+        if spans is not None:
+            relisted_count = await self._compare_names(area, span, new)
+            tally.unloaded_count += 0 if area.loads else len(new) - relisted_count
+            spans.append(span)
+        self._doubt_loaded(area, part, listing)
+        self._times.listed(
+            area.path, span if new and not area.loads else replace(span, page=None), recursive=area.recursive
+        )
+        if part.found and span.is_compared:
+            self._times.checked(area.path, span.asked_s)
+
+    def _doubt_loaded(self, area: Area, part: Part, listing: Listing) -> None:
+        """Keep a part from confirming other versions that were loaded from older pages while it was compared."""
+        found = dict(part.found) if listing.loaded else {}
+        for path, older in (each for loaded in listing.loaded for each in loaded.items()):
+            if paths.is_below(path, area.path) if area.recursive else paths.parent(path) == area.path:
+                at = paths.relative(path, area.path) + "/" * older.is_directory
+                if part.after < at <= (part.upto or END) and (
+                    at not in found or found[at].fingerprint != older.fingerprint
+                ):
+                    self._times.forget(path, self._master.clock.monotonic_s())
+        listing.loaded = list(self._loading.values())
+
+    async def _compare_names(self, area: Area, span: Span, new: Collection[str]) -> int:
+        """Compare a span with the older ones that it replaces; return how many of its `new` paths were in their pages.
+
+        Names that come and go without inodes change the time of their directory, too; see `load_metadata.add`.
+        """
+        times, relisted_count, changed_ids, budget = self._times, 0, set(), LoopBudget()
+        for folder in dict.fromkeys(("", *(span.page.folders if span.page else ()))):
+            path, now = path_of(area, folder), segment_of(area.path, span, folder, recursive=area.recursive)
+            await budget.spend(path)
+            with self._master.view() as context:
+                top, directory = context.mounts.mount_of(path).path, inode_at(context.tx, path)
+            after = among_children(span.after[len(folder) :]) if span.after.startswith(folder) else ""
+            while after < now.upto and (old := times.segment(path, top, after, NEVER_S, is_compared=False)):
+                if old.span.asked_s > span.asked_s:
+                    break
+                before = {at for at in times.existing(old, path, after) if at <= now.upto}
+                names = {at for at in now.children(after) if at <= old.upto}
+                relisted_count += sum(folder + at in new for at in before)
+                has_changed = not before <= names
+                for at in sorted(names - before) if old.span.page or new else ():
+                    child = path_of(area, folder + at)
+                    await budget.spend(child)
+                    if folder + at not in new:
+                        has_changed |= old.span.page is not None and self._is_newer(child, directory)
+                    elif times.since_s(child, Descendants.NONE, NEVER_S, is_missing=True) < old.span.asked_s:
+                        times.changed(child, top, span.asked_s)
+                        has_changed = True
+                if has_changed and directory is not None and not directory.direct_children_loaded:
+                    changed_ids.add(directory.id)
+                after = old.upto
+        if changed_ids:
+            with suppress(DiskFull):
+                await self._master.write(None, functools.partial(_touch, inode_ids=changed_ids))
+        return relisted_count
+
+    def _is_newer(self, path: str, directory: Inode | None) -> bool:
+        """Return whether a lookup has loaded a path since the time of its directory."""
+        with self._master.view() as context:
+            inode = inode_at(context.tx, path)
+        return inode is not None and directory is not None and inode.creation_time_ms > directory.last_modified_ms
+
+    async def _compare_part(
+        self, area: Area, part: Part, wanted: Wanted, tally: SyncTally, listing: Listing, *, has_page: bool
+    ) -> set[str]:
+        """Compare a part, and apply the differences; if it `has_page`, return the positions that had no inode."""
         differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
+        new: set[str] = set()
+        if has_page and differences.to_apply:
+            must_load = functools.partial(self._must_load, area, listing.touched, self._options_of(wanted))
+            sort_out = functools.partial(
+                sync_tree.sort_out, area=area, differences=differences.to_apply, must_load=must_load
+            )
+            needed, new = await self._master.read_in_parts(None, sort_out)
+            differences.to_apply = differences.to_apply if area.loads else needed
         directory_count = sum(status.is_directory for _, status in part.found)
         tally.directory_count += directory_count
         tally.file_count += len(part.found) - directory_count
@@ -255,7 +432,7 @@ class TreeSync:
         look = functools.partial(self._look, area, wanted=wanted, tally=tally, budget=LoopBudget(LOOKS_AT_ONCE))
         looks = [functools.partial(look, at, was_missing=True) for at in differences.unclear]
         if differences.to_apply:
-            applied = await self._apply(area, differences.to_apply, wanted, listing.touched)
+            applied = await self._apply(area, differences.to_apply, wanted, listing.touched.covers)
             unclear = set(applied.unclear)
             if applied.changed and wanted.is_revalidation:
                 changes = [each for each in differences.to_apply if each.at not in unclear]
@@ -269,6 +446,122 @@ class TreeSync:
             looks += [functools.partial(look, at, listed=listed.get(at)) for at in applied.unclear]
         if looks:
             await in_parallel(looks, LOOKS_AT_ONCE)
+        return new
+
+    def _must_load(self, area: Area, touched: TouchedPaths, options: LoadOptions, at: str, found: FoundStatus) -> bool:
+        """Return whether a page cannot stand for a new path, for example because a change of it is under way."""
+        path, master = path_of(area, at), self._master
+        if touched.has(path) or (touched.covers(path) and master.locks.is_held(path)) or master.published.at(path):
+            return True
+        # Without a hash, the ETag comes from the file's id. The attempt to load logs a problem.
+        return not (found.is_directory or found.content_hash) or bool(
+            load_metadata.problem_of(found.name, found, options)
+        )
+
+    # --- loading from kept pages -----------------------------------------------------------------------------------
+
+    async def load_entry(self, path: str, top: str, wanted: Wanted) -> Segment | None:
+        """Load as much of a missing path as pages have, however old; return the segment of that page."""
+        with self._master.view() as context:
+            found = lookup(context.tx, path)
+        budget = LoopBudget()
+        for depth in reversed(range(len(found.inodes), len(found.names) + 1)):
+            listed = self._times.entry(component := found.path_of(depth), top)
+            if listed is not None and listed.status is not None and listed.segment.span.page is not None:
+                area = Area(found.path_of(len(found.inodes) - 1), recursive=True, only_new=True)
+                at = paths.relative(component, area.path) + "/" * listed.status.is_directory
+                way = await self._way(area, top, at, listed.segment.span.page)
+                await self._load(area, top, [*way, Difference(at, listed.status)], wanted, listed.segment.span)
+                return listed.segment
+            await budget.spend(component)
+        return None
+
+    async def load_page(self, segment: Segment, wanted: Wanted) -> None:
+        """Give all entries of a kept page inodes. Raises StorageFailed; DiskFull; NotLeader; Busy."""
+        async with self.in_use.using(segment.directory, Descendants.ALL if segment.recursive else Descendants.ONE):
+            await self._load_page(segment, wanted)
+
+    async def _load_page(self, segment: Segment, wanted: Wanted) -> None:
+        span, page, area = segment.span, segment.span.page, Area(segment.directory, segment.recursive, only_new=True)
+        assert page is not None
+        with self._master.view() as context:
+            top = context.mounts.mount_of(area.path).path
+        found, budget = [], LoopBudget(_CONVERTED_AT_ONCE)
+        for at in sorted(at for at in page.positions() if span.after < at <= span.upto):
+            await budget.spend(at)
+            end = at.rfind("/", 0, -1) + 1
+            inside = segment_of(area.path, span, at[:end], recursive=area.recursive)
+            if (status := self._times.shown(inside, path_of(area, at[:end]), top, at[end:])) is not None:
+                found.append((at, status))
+        way = await self._way(area, top, found[0][0], page) if found else []
+        part = Part(found, span.after, None if span.upto == END else span.upto, (), self._begun(area, span.after))
+        with suppress(StalePlan, InvalidPath):  # the directory was deleted meanwhile, or replaced by a file
+            differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
+            await self._load(area, top, [*way, *differences.to_apply], wanted, span)
+            self._times.listed(area.path, replace(span, page=None), recursive=area.recursive)
+
+    async def _way(self, area: Area, top: str, at: str, page: ListedPage) -> list[Difference]:
+        """Return the directories above an entry: its key implies them. A file with such a name hides the rest."""
+        way, above, budget = [], "", LoopBudget()
+        for name in at.removesuffix("/").split("/")[:-1]:
+            await budget.spend(above)
+            listed = self._times.entry(path_of(area, above + name), top)
+            status = (listed and listed.status) or page.directory(name)
+            if sync_tree.is_reserved(name):
+                break
+            above += name + "/" * status.is_directory
+            way.append(Difference(above, status))
+            if not status.is_directory:
+                break
+        return way
+
+    async def _load(self, area: Area, top: str, differences: Sequence[Difference], wanted: Wanted, span: Span) -> None:
+        """Load entries of a kept page. The storage is asked for those that may have changed since."""
+        times, touched = self._times, self._master.locks.watch(area.path)
+        loaded = self._loading[touched] = {path_of(area, each.at): each.found for each in differences if each.found}
+        for listing in self._listings:
+            listing.loaded.append(loaded)
+
+        def is_doubtful(path: str) -> bool:
+            position = path if path in loaded and not loaded[path].is_directory else f"{path}/"
+            if touched.covers(path) or times.is_removed(position, span.asked_s) or not times.is_usable(span):
+                return True
+            if path not in loaded:  # a directory that would count as complete
+                return times.since_s(path, Descendants.ONE, NEVER_S) >= span.asked_s
+            if times.since_s(path, Descendants.NONE, NEVER_S) >= span.asked_s:
+                return True
+            # Otherwise younger evidence would confirm this older version.
+            if times.confirmed_s(path, top) <= span.asked_s:
+                return False
+            listed = times.entry(path, top)
+            return listed is None or listed.status is None or listed.status.fingerprint != loaded[path].fingerprint
+
+        try:
+            with self._master.view() as context:
+                directories = sync_tree.Directories(context, area)
+                missing = [
+                    each
+                    for each in differences
+                    if not (each.found and each.found.is_directory and directories.at(each.at))
+                ]
+            tally = SyncTally()
+            while missing:
+                unclear = (await self._apply(area, missing, wanted, is_doubtful)).unclear
+                look = functools.partial(
+                    self._look, replace(area, loads=False), wanted=wanted, tally=tally, budget=LoopBudget(LOOKS_AT_ONCE)
+                )
+                looks = [functools.partial(look, at, listed=loaded[path_of(area, at)]) for at in unclear]
+                await in_parallel(looks, LOOKS_AT_ONCE)
+                # The content of a doubtful directory had no parent yet.
+                above, done = tuple(at for at in unclear if at.endswith("/")), set(unclear)
+                missing = [each for each in missing if each.at.startswith(above) and each.at not in done]
+        finally:
+            self._master.locks.unwatch(touched)
+            del self._loading[touched]
+        if tally.failures:
+            raise StorageFailed(f'"{tally.failures[0][0]}" cannot be loaded: {tally.failures[0][1]}')
+
+    # --- applying differences --------------------------------------------------------------------------------------
 
     async def _note_changes(self, area: Area, differences: Sequence[Difference], asked_s: float) -> None:
         with self._master.view() as context:
@@ -279,12 +572,12 @@ class TreeSync:
             self._times.changed(path, top, asked_s)
 
     async def _apply(
-        self, area: Area, differences: Sequence[Difference], wanted: Wanted, touched: TouchedPaths
+        self, area: Area, differences: Sequence[Difference], wanted: Wanted, is_doubtful: Callable[[str], bool]
     ) -> Applied:
         options, published = self._options_of(wanted), self._master.published
 
         def is_touched(path: str) -> bool:
-            return touched.covers(path) or bool(published.at(path))
+            return is_doubtful(path) or bool(published.at(path))
 
         await self._master.pipeline.prepare(path_of(area, each.at) for each in differences if each.found is not None)
         self._applying_count += 1
@@ -335,7 +628,7 @@ class TreeSync:
             tally.change_count += result.changed
             tally.deleted_count += result.deleted
             has_returned = was_missing and result.compares_children
-            if at.endswith("/") and area.recursive and (has_returned or self._is_unlisted(path)):
+            if at.endswith("/") and area.recursive and area.loads and (has_returned or self._is_unlisted(path)):
                 await self.compare(path, wanted, tally, recursive=True)
         except (NotLeader, Busy):
             raise
@@ -383,9 +676,10 @@ class Listing:
         self._pages: AsyncIterator[TreePage] = ufs.tree(ufs_path, recursive=area.recursive, after=after)
         self._locks, self._clock, self._times = master.locks, master.clock, times
         self._is_current = ufs.has_current_pages
-        self._pauses = pauses
+        self.pauses = pauses
         self._entry_count = 0
         self.is_paused = False
+        self.loaded: list[Mapping[str, FoundStatus]] = []  # from older pages, since the last one was compared
         self.touched = self._next_touched = self._locks.watch(area.path)
         self.began_s = self.asked_s = self._next_asked_s = times.stamp(self._clock.monotonic_s())
         self._next = asyncio.create_task(self._read())
@@ -411,7 +705,7 @@ class Listing:
         self._entry_count += len(page.entries)
         # A storage that has read a whole folder would read it again for the next page, so more of it is used.
         is_enough = self._entry_count >= FULL_PAGE and (self._is_current or took_s >= 3 * self.opened_s)
-        self.is_paused = self._pauses and is_enough and bool(page.entries)
+        self.is_paused = self.pauses and is_enough and bool(page.entries)
         if not self.is_paused:
             if self._is_current:
                 self._next_touched = self._locks.watch(self.touched.top)
@@ -427,6 +721,12 @@ class Listing:
         for touched in (self.touched, self._next_touched):
             self._locks.unwatch(touched)
         await self._pages.aclose()  # type: ignore[attr-defined]
+
+
+def _touch(context: OpContext, inode_ids: Collection[int]) -> None:
+    for inode_id in sorted(inode_ids):
+        if (inode := context.tx.get(INODES, inode_id)) is not None and inode.last_modified_ms < context.now_ms:
+            context.emit(UpdateInodeEntry(id=inode_id, last_modification_time_ms=context.now_ms))
 
 
 async def _converted(ufs: Ufs, entries: Entries) -> list[tuple[str, FoundStatus]]:

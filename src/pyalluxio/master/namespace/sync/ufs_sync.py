@@ -19,6 +19,8 @@ from msgspec import Struct
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoesNotExist, InvalidPath, NotLeader
+from pyalluxio.ids import SEQUENCE_MAX, sequence_number
+from pyalluxio.journal.entries import DeleteFileEntry, Entry, RenameEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -100,7 +102,7 @@ class Metadata:
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
         self.absent = AbsentPaths(capacity)
         self._known = KnownNames(capacity)
-        self.times = SyncTimes(capacity)
+        self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
         self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
@@ -111,6 +113,7 @@ class Metadata:
         self.first_reads = FirstReads(master, trees, owner_of)
         master.dropped = self.forget
         master.bring_back = self.bring_back
+        master.pipeline.on_own_entries = self._committed
         master.current_names.is_young = self.revalidation.is_young
 
     def reset(self) -> None:
@@ -138,9 +141,36 @@ class Metadata:
         with self._master.view() as context:
             return self._master.under_storages.health(context.mounts.mount_of(path).mount_id)
 
-    def _knows_all_names(self, path: str) -> bool:
+    def knows_all_names(self, context: ReadContext, path: str) -> bool:
+        """Return whether all names were loaded once in a directory, or in the deepest one above a missing path."""
+        return self._known.has_all(context, path)
+
+    def _was_lacking(self, context: ReadContext, path: str) -> bool:
+        """Return whether a listing, however old, has lacked a path that is missing here."""
+        found = lookup(context.tx, path)
+        if self._known.has_all(context, path):
+            return True
+        first = found.path_of(len(found.inodes))
+        listed = self.times.entry(first, context.mounts.mount_of(path).path)
+        since_s = self.times.since_s(paths.parent(first), Descendants.ONE, NEVER_S)
+        return listed is not None and listed.status is None and listed.segment.span.asked_s > since_s
+
+    def _committed(self, entries: Sequence[Entry]) -> None:
+        """Note the deletions and renames of a commit, which kept pages do not show."""
+        for entry in entries:
+            if isinstance(entry, (DeleteFileEntry, RenameEntry)) and entry.path and not paths.is_temporary(entry.path):
+                is_directory = sequence_number(entry.id) != SEQUENCE_MAX
+                self.times.removed(entry.path, self._master.clock.monotonic_s(), is_directory=is_directory)
+                if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
+                    self.forget(entry.new_path)  # a directory has brought its unloaded objects
+
+    def _note_absent(self, component: Missing) -> None:
+        self.absent.add(component.path, component.mount_id)
         with self._master.view() as context:
-            return self._known.has_all(context, path)
+            top = context.mounts.mount_of(component.path).path
+        if self._trees.is_comparing or self.times.is_unloaded(component.path, top):
+            for is_directory in (False, True):
+                self.times.removed(component.path, self._master.clock.monotonic_s(), is_directory=is_directory)
 
     @contextmanager
     def creating(self, path: str, *, is_directory: bool) -> Iterator[None]:
@@ -150,9 +180,10 @@ class Metadata:
             found = lookup(context.tx, path)
             if len(found.inodes) < len(found.names) + is_directory:
                 mount, top = context.mounts.mount_of(path), found.path_of(len(found.inodes))
-                if self._known.has_all(context, path) or self.absent.covers(top, mount.path, mount.mount_id):
+                if self._was_lacking(context, path) or self.absent.covers(top, mount.path, mount.mount_id):
                     depth = len(found.inodes)
-                if (absent_s := self.times.confirmed_s(top, mount.path)) != NEVER_S:
+                absent_s = self.times.confirmed_s(top, mount.path)
+                if absent_s != NEVER_S and not self.times.is_unloaded(top, mount.path):
                     self.times.whole(top, absent_s)  # a listing of its parent alone would not answer for its content
         yield
         self.absent.forget(path)
@@ -240,7 +271,7 @@ class Metadata:
                 self.times.checked(path, asked_s)
             return True
         if len(below) == 1:
-            self.absent.add(path, below[0].mount_id)
+            self._note_absent(below[0])
         else:  # if a directory above it is missing, too, that answers for many other paths
             await self._load_by_status(paths.parent(path), wanted, even_if_absent=True, is_sync=is_sync)
         if is_evidence:
@@ -286,7 +317,7 @@ class Metadata:
         for component in below:
             status = None if load_metadata.is_internal(component.path) else await self._status(component)
             if status is None or await self._master.published.settled(component.path, status, lock) is None:
-                self.absent.add(component.path, component.mount_id)
+                self._note_absent(component)
                 break
             statuses[component.path] = status
             deepest = component.path
@@ -435,6 +466,7 @@ class Metadata:
         Raises:   StorageFailed, after a wait.
         """
         await self.first_reads.until_committed(path)
+        await self.revalidation.load_listed(path, Wanted(), descendants)
         if self.may_be_forgotten(path):
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
                 await self.load_missing(path, Wanted(), even_if_absent=False)
@@ -487,7 +519,7 @@ class Metadata:
         try:
             failed = await self._sync_path(path, wanted, descendants)
         except AlluxioError as error:
-            self._bear(error, path, wanted, descendants)
+            self.bear(error, path, wanted, descendants)
             return False
         finally:
             self.sync_counts.add(failed=failed, duration_ms=self._master.clock.now_ms() - started_ms)
@@ -495,7 +527,7 @@ class Metadata:
             self.times.listed(path, Span("", END, started_s), recursive=descendants is Descendants.ALL)
         return not failed
 
-    def _bear(self, error: AlluxioError, path: str, wanted: Wanted, descendants: Descendants) -> None:
+    def bear(self, error: AlluxioError, path: str, wanted: Wanted, descendants: Descendants) -> None:
         """Note the error of a comparison if the call can continue with the known metadata; else raise it."""
         if isinstance(error, (InvalidPath, AccessDenied, NotLeader, Busy)):
             raise error
@@ -688,6 +720,7 @@ class Metadata:
         if wanted.loading is Loading.NEVER:
             await self.first_reads.until_committed(path)
         needed = descendants if lists else Descendants.NONE
+        await self.revalidation.load_listed(path, wanted, needed)
         with self._master.view() as context:
             ages, _ = self.revalidation.ages_at(context, path, wanted, needed)
             is_due = self.revalidation.is_due(context, path, wanted, descendants if ages.is_interval else needed)
@@ -700,13 +733,13 @@ class Metadata:
                 try:
                     await self.load_path(path, wanted, even_if_absent=False)
                 except AlluxioError as error:
-                    self._bear(error, path, wanted, Descendants.NONE)
+                    self.bear(error, path, wanted, Descendants.NONE)
                     is_answered = False
         elif is_due:
             try:
                 await self.revalidation.ensure(path, wanted, needed)
             except AlluxioError as error:
-                self._bear(error, path, wanted, needed)
+                self.bear(error, path, wanted, needed)
                 is_answered = False
         if needed is not Descendants.ALL:
             return is_answered
@@ -724,7 +757,7 @@ class Metadata:
             try:
                 await self.revalidation.confirm_absence(path, wanted, now_s, may_be_directory=may_be_directory)
             except AlluxioError as error:
-                self._bear(error, path, wanted, Descendants.NONE)  # the listing's answer is young enough
+                self.bear(error, path, wanted, Descendants.NONE)  # the listing's answer is young enough
         return is_answered
 
     async def access_existing(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True) -> None:
@@ -732,38 +765,24 @@ class Metadata:
 
         Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent.
         """
-        if await self._access(path, wanted, descendants, lists=lists) is False:
+        is_answered = await self._access(path, wanted, descendants, lists=lists)
+        # A listing may have shown objects whose page is no longer kept, and whose answers do not expire.
+        may_be_listed = is_answered is None and self._may_be_object(path)
+        if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
         if lists:
             await self._bring_back_below(path, descendants)
+        if lists and descendants and is_answered is None and self.revalidation.lists_pages(path):
+            with suppress(InvalidPath):
+                await self.load_children(path, wanted, recursive=descendants is Descendants.ALL, always=False)
 
-    async def access_page(self, path: str, after: str, wanted: Wanted, *, recursive: bool) -> str | None:
-        """Compare the listing of a directory from behind a position as far as that is due, for about one page.
-
-        Returns up to which position the listing may be answered, at most END. None means that directories must be
-        loaded as a whole instead: their listings never expire, or the storage does not answer and old ones may do.
-
-        Raises:   like `sync`.  StorageFailed, after a wait: this part was never listed.
-        """
-        descendants = Descendants.ALL if recursive else Descendants.ONE
-        with self._master.view() as context:
-            ages, _ = self.revalidation.ages_at(context, path, wanted, descendants)
-        if ages is IMMUTABLE:
-            if self.is_sync_due(path, wanted, descendants):
-                await self.sync(path, wanted, descendants)
-            return None
-        began_s = now_s()
-        ensure = partial(self.revalidation.ensure_page, path, after, wanted, self.revalidation.now_s())
-        try:
-            return await ensure(recursive=recursive)
-        except AlluxioError as error:
-            self._bear(error, path, wanted, descendants)
-        if (upto := self.revalidation.known_upto(path, after, recursive=recursive)) > after:
-            return upto
-        if not self._is_loaded(path, Descendants.NONE) or self._knows_all_names(path):
-            return None
-        return await self._health(path).insist(partial(ensure, recursive=recursive), began_s)
+    def _may_be_object(self, path: str) -> bool:
+        """Return whether a path has no inode, and is in a bucket that has not been seen to lack it."""
+        with suppress(InvalidPath), self._master.view() as context:
+            is_unknown = not (lookup(context.tx, path).is_complete or self._was_lacking(context, path))
+            return is_unknown and self.revalidation.lists_pages(path)
+        return False
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.
@@ -784,6 +803,7 @@ class Metadata:
         Raises:   FileDoesNotExist: the storage does not have it either, or said so before it stopped answering.
                   StorageFailed, after a wait: it is not known whether it exists.  InvalidPath.
         """
+        await self.revalidation.load_listed(path, wanted)
         if not even_if_absent and self.is_known_absent(path):
             raise FileDoesNotExist.at(path)
 
@@ -794,7 +814,8 @@ class Metadata:
                 with self._master.view() as context:
                     if lookup(context.tx, path).is_complete:
                         return True  # a client has created it meanwhile
-                if not (self._knows_all_names(path) or self.is_known_absent(path)):
+                    was_lacking = self._was_lacking(context, path)
+                if not (was_lacking or self.is_known_absent(path)):
                     raise
                 wanted.note(error)
                 return False

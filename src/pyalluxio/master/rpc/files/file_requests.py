@@ -6,6 +6,7 @@ from functools import cache
 from typing import Any
 
 from pyalluxio import path as paths
+from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.namespace.sync.ufs_sync import Wanted
 from pyalluxio.master.ops import intents, limits
@@ -176,7 +177,19 @@ def rename_request(message: Any) -> RenameRequest:
 
 def list_request(message: Any) -> ListRequest:
     options = message.options
-    return ListRequest(paths.parse(message.path), options.recursive, options.excludeMountInfo)
+    if "/" in options.namePrefix or max(len(options.namePrefix), len(options.resumeAfter)) > paths.CHARACTERS_MAX:
+        raise InvalidArgument(
+            f"A listing needs a prefix without a slash, and a prefix and start of up to {paths.CHARACTERS_MAX} "
+            f"characters; it has the prefix {options.namePrefix[:50]!r}."
+        )
+    return ListRequest(
+        paths.parse(message.path),
+        options.recursive,
+        options.excludeMountInfo,
+        not options.withoutIds,
+        options.namePrefix,
+        options.resumeAfter,
+    )
 
 
 def partial_list_request(message: Any) -> PartialListRequest:
@@ -186,6 +199,7 @@ def partial_list_request(message: Any) -> PartialListRequest:
         path=paths.parse(message.path),
         recursive=options.options.recursive,
         exclude_mount_info=options.options.excludeMountInfo,
+        with_ids=not options.options.withoutIds,
         offset_id=options.offsetId if kind == "offsetId" else None,
         start_after=options.startAfter if kind == "startAfter" else None,
         offset_count=options.offsetCount if kind == "offsetCount" else None,

@@ -13,7 +13,7 @@ from typing import Any
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
 from pyalluxio.master.rpc.files.file_messages import file_info_message
-from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.blocks.frames import varint
 from pyalluxio.wire.gen.file_system_master_pb2 import GetStatusPResponse
@@ -39,6 +39,8 @@ class InfoBytes:
 
         Raises:   SafeMode: like `file_info`.
         """
+        if inode.id == STAND_IN_ID:
+            return uncached(context, inode, path, exclude_mount_info=exclude_mount_info)
         places: Any = None
         if inode.block_ids:
             if context.safe_mode or len(inode.block_ids) > BLOCKS_MAX:

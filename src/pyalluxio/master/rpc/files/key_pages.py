@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 from msgspec.structs import replace
@@ -10,15 +9,12 @@ from msgspec.structs import replace
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidArgument
 from pyalluxio.journal.entries import PERSISTED
-from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.freshness.sync_times import END
+from pyalluxio.master.namespace.calls.listings import Listing
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import key_folders, list_keys
 from pyalluxio.master.ops.list_keys import KeyPage, KeysRequest
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.ufs.key_order import LAST, just_before
 from pyalluxio.wire.gen import key_listing_pb2
 
 
@@ -33,40 +29,21 @@ def request_of(path: str, keys: Any, *, recursive: bool) -> KeysRequest:
 
 
 async def page(
-    master: FileSystemMaster,
-    metadata: Metadata,
-    user: str,
-    request: KeysRequest,
-    wanted: Wanted,
-    load: Callable[[], Awaitable[object]],
+    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted
 ) -> KeyPage:
-    """Return a page, which ends where the storage's page does, or at the first directory that had to be loaded.
-
-    load  loads the children of the listed directory, for storages that are not asked page by page
+    """Return a page, which ends where the storage's page does.
 
     Raises:  like `list_keys.page`.  StorageFailed: this part was never listed, and its storage does not answer.
     """
-    after = request.after if request.recursive else list_keys.among_children(request.after)
-    if after < request.prefix:
-        after = max(after, just_before(request.prefix))
-    with master.view(user) as context:
-        mounts = [f"{paths.relative(mount.path, request.path)}/" for mount in context.mounts.below(request.path)]
-    # Each mount has its own storage and ages, so a recursive page stays within one.
-    mounts = mounts if request.recursive else []
-    inside = max((at for at in mounts if at <= after < at + LAST), default="")
-    next_mount = min((at for at in mounts if at > after), default=None)
-    listed = paths.join(request.path, inside[:-1]) if inside else request.path
-    reached = await metadata.access_page(listed, after[len(inside) :], wanted, recursive=request.recursive)
-    ends = (None if reached in (None, END) else f"{inside}{reached}", inside and inside + LAST, next_mount)
-    loads = wanted.loading is not Loading.NEVER
-    if reached is None and loads:
-        await load()
-        if request.recursive:
-            await _load_way(master, metadata, user, request, wanted)
-    loads_from = None if not loads else "" if reached is None else next_mount
-    with master.view(user) as context:
-        found = list_keys.page(context, request, upto=min(filter(None, ends), default=None), loads_from=loads_from)
-        mount_id = context.mounts.mount_of(listed).mount_id
+    source = Listing(master, metadata, request.path, wanted, recursive=request.recursive, with_ids=False, counts=False)
+    await source.begin()
+    while True:
+        with master.view(user) as context:
+            found = list_keys.page(context, request, source)
+            mount_id = context.mounts.mount_of(request.path).mount_id
+        if found.unlisted is None or found.next != request.after:
+            break
+        await found.unlisted.fill()
     if not request.recursive and any(_is_bare_prefix(inode) for _, inode in found.entries):
         # The endpoint hides such a directory as a leftover, but a bucket may have keys there that are not loaded.
         is_bucket = master.under_storages.of_mount(mount_id).is_object_store
@@ -74,13 +51,6 @@ async def page(
             (at, replace(inode, xattr=None) if is_bucket and _is_bare_prefix(inode) else inode)
             for at, inode in found.entries
         ]
-    if found.unloaded is not None:
-        below = paths.join(request.path, found.unloaded.removesuffix("/"))
-        await metadata.load_children(below, wanted, recursive=False, always=False)
-        with master.view(user) as context:
-            directory = list_keys.directory_at(context, request.path, found.unloaded)
-        if directory is not None:
-            found.entries.append((found.unloaded, directory))
     return found
 
 
@@ -88,22 +58,6 @@ def _is_bare_prefix(inode: Inode) -> bool:
     """Return whether a stored directory was made only for keys, and none of them is left in the namespace."""
     is_empty = inode.is_directory and not inode.child_count
     return is_empty and inode.persistence_state == PERSISTED and key_folders.is_implied(inode.xattr)
-
-
-async def _load_way(
-    master: FileSystemMaster, metadata: Metadata, user: str, request: KeysRequest, wanted: Wanted
-) -> None:
-    """Load the directories in which a page begins: a client may begin after any key."""
-    at, budget = "", LoopBudget()
-    for name in request.after.split("/")[:-1]:
-        at += f"{name}/"
-        await budget.spend(f"{request.path}/{at}")
-        with master.view(user) as context:
-            directory = list_keys.directory_at(context, request.path, at)
-        if directory is None:
-            return
-        if not directory.direct_children_loaded:
-            await metadata.load_children(paths.join(request.path, at[:-1]), wanted, recursive=False, always=False)
 
 
 def message_of(found: KeyPage, keys: Any) -> Any:

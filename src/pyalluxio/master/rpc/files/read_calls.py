@@ -19,19 +19,19 @@ from pyalluxio import path as paths
 from pyalluxio.errors import FileDoesNotExist, InvalidPath
 from pyalluxio.fairness.turns import is_server_shared
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.calls import lost_versions
+from pyalluxio.master.namespace.calls import listings, lost_versions
 from pyalluxio.master.namespace.calls.consistency import Consistency
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
-from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import END
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
 from pyalluxio.master.ops import checks, get_status, list_status
 from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.list_children import Folder
 from pyalluxio.master.ops.list_status import ListRequest, PartialList, PartialListRequest
 from pyalluxio.master.ops.lost_files import HidesStoredVersion
+from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files import info_bytes, key_pages
 from pyalluxio.master.rpc.files.file_messages import bits_of, file_info_message
@@ -40,9 +40,7 @@ from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
-from pyalluxio.ufs.key_order import LAST, before_by_name, just_before
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -142,6 +140,8 @@ class ReadCalls:
         has_mode = options.HasField("accessMode")
         opens = has_mode and bool(bits_of(options.accessMode) & READ)
         make: MakeInfo = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
+        if self._metadata.times.page_bytes:
+            make = partial(self._counted_info, make)
         if self.grants is not None and (opens or options.HasField("willRead")):
             make = partial(self.grants.granted_info, make, call.user)
         with self._master.view(call.user, self._shown(make, call)) as context:
@@ -157,6 +157,11 @@ class ReadCalls:
         reply = messages.GetStatusPResponse.FromString(data)  # the reply cache keeps only serialized replies
         reply.fileInfo.isVolatile = True
         return reply
+
+    def _counted_info(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
+        if inode.is_directory:
+            inode = listings.counted(self._metadata.times, context, Folder(inode, path), StepBudget(1))
+        return make(context, inode, path, **options)
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
         """Return the status of a file that is being opened, and record the access."""
@@ -275,23 +280,28 @@ class ReadCalls:
 
     async def list_status(self, request: Any, call: Call) -> AsyncIterator[Any]:
         wanted = requests.list_request(request)
-        unanswered = await self._prepare_listing(wanted.path, wanted.recursive, request.options, call)
-        if unanswered:
-            yield messages.ListStatusPResponse(unanswered=unanswered[0][:REASON_MAX])
         if request.options.loadMetadataOnly:
+            if unanswered := await self._load_listing(wanted.path, wanted.recursive, request.options, call):
+                yield messages.ListStatusPResponse(unanswered=unanswered[0][:REASON_MAX])
             with self._master.view() as context:
                 if lookup(context.tx, wanted.path).inode is None:
                     raise FileDoesNotExist.at(wanted.path)
             return
+        source = self._listing(wanted, request.options)
+        await source.begin(is_whole=True)
         cursor: list_status.Cursor | None = None
+        has_warned = False
         count_max = self._master.settings.listing_infos
         message = ListingMessage(min(count_max, request.options.messageLength or count_max))
         is_volatile = self._is_volatile(wanted, request.options)
         make: MakeInfo = info_bytes.volatile if is_volatile else self._infos.make
         while True:
+            if source.wanted.unanswered and not has_warned:
+                has_warned = True
+                yield messages.ListStatusPResponse(unanswered=source.wanted.unanswered[0][:REASON_MAX])
             with self._master.view(call.user, self._shown(make, call)) as context:
                 page = list_status.page(
-                    context, wanted, cursor, SHARED_PAGE_INFOS if is_server_shared() else list_status.PAGE_INFOS
+                    context, wanted, cursor, SHARED_PAGE_INFOS if is_server_shared() else list_status.PAGE_INFOS, source
                 )
                 listed = lookup(context.tx, wanted.path).inode if cursor is None else None
                 if listed is not None and listed.is_directory:
@@ -305,7 +315,12 @@ class ReadCalls:
                     yield full
             if page.cursor is None:
                 break
-            cursor = page.cursor
+            # Before the first entry it starts again, since the storage may show that the directory is gone.
+            cursor = page.cursor if page.cursor[0].after else None
+            if page.unlisted is not None:
+                if message.parts:
+                    yield message.take()
+                await page.unlisted.fill()
             await asyncio.sleep(0)  # other calls must not wait for the whole listing of a large directory
         if message.parts:
             yield message.take()
@@ -314,10 +329,7 @@ class ReadCalls:
         if request.options.HasField("keys"):
             return await self._list_keys(paths.parse(request.path), request.options.keys, request.options.options, call)
         wanted = requests.partial_list_request(request)
-        found = await self._batch_by_pages(wanted, request.options.options, call)
-        if found is None:
-            await self._prepare_listing(wanted.path, wanted.recursive, request.options.options, call)
-            found = await self._batch(wanted, call)
+        found = await self._batch(wanted, request.options.options, call)
         reply = messages.ListStatusPartialPResponse(isTruncated=found.is_truncated, fileCount=found.file_count)
         is_volatile, budget = self._is_volatile(wanted, request.options.options), LoopBudget(list_status.PAGE_INFOS)
         for info in found.infos:
@@ -329,9 +341,30 @@ class ReadCalls:
                 reply.fileInfos[-1].isVolatile = True
         return reply
 
-    async def _batch(self, request: PartialListRequest, call: Call) -> PartialList:
-        batch: PartialList = await self._master.read_in_parts(call.user, partial(list_status.partial, request=request))
-        return batch
+    def _listing(self, request: ListRequest, options: Any) -> listings.Listing:
+        return listings.Listing(
+            *(self._master, self._metadata, request.path, _wanted(options)),
+            recursive=request.recursive,
+            with_ids=request.with_ids,
+            is_forced=request.recursive and options.disableAreDescendantsLoadedCheck,
+        )
+
+    async def _batch(self, request: PartialListRequest, options: Any, call: Call) -> PartialList:
+        source = self._listing(request, options)
+        await source.begin(is_whole=request.recursive)
+        steps = None
+        while True:
+            with self._master.view(call.user) as context:
+                try:
+                    unlisted = (
+                        steps.send(context) if steps else next(steps := list_status.partial(context, request, source))
+                    )
+                except StopIteration as stop:
+                    batch: PartialList = stop.value
+                    return batch
+            if unlisted is not None:
+                await unlisted.fill()
+            await asyncio.sleep(0)
 
     def _is_volatile(self, request: ListRequest, options: Any) -> bool:
         """Return whether a listing may show a path whose status clients must not reuse."""
@@ -341,58 +374,35 @@ class ReadCalls:
             tops = [request.path, *(mount.path for mount in context.mounts.below(request.path) if request.recursive)]
             return not all(ages_at(context, top, wanted, descendants)[0].may_reuse for top in tops)
 
-    async def _batch_by_pages(self, request: PartialListRequest, options: Any, call: Call) -> PartialList | None:
-        """Return a batch of a directory's children, for which the storage lists only the pages that it reaches.
-
-        None: the whole listing is needed. So it is for the first batch of an unknown directory, which reports its size.
-        """
-        wanted = _wanted(options)
-        with self._master.view(call.user) as context:
-            start = _name_before(context, request)
-            ages, _ = self._metadata.revalidation.ages_at(context, request.path, wanted, Descendants.ONE)
-        if start is None or ages is IMMUTABLE:
-            return None
-        upto: str | None = max(start, just_before(request.prefix[1:]))
-        while upto is not None:
-            upto = await self._metadata.access_page(request.path, upto, wanted, recursive=False)
-            found = await self._batch(request, call)
-            if upto is not None and upto >= _position_needed(request, found, start):
-                return found
-        return None
-
     async def _list_keys(self, path: str, keys: Any, options: Any, call: Call) -> Any:
         """Return a page of keys.
 
         Raises:   StorageFailed: a directory was never listed, and its under storage does not answer.
         """
         request, wanted = key_pages.request_of(path, keys, recursive=options.recursive), _wanted(options)
-        load = partial(self._load_listing, path, False, wanted, options, call)
-        found = await key_pages.page(self._master, self._metadata, call.user, request, wanted, load)
+        found = await key_pages.page(self._master, self._metadata, call.user, request, wanted)
         return messages.ListStatusPartialPResponse(keys=key_pages.message_of(found, keys))
 
-    async def _prepare_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
-        """Compare or load the metadata of a listing if due; return the reasons why it may be old.
+    async def _load_listing(self, path: str, recursive: bool, options: Any, call: Call) -> list[str]:
+        """Compare or load all metadata of a listing if due; return the reasons why it may be old.
 
         Raises:   StorageFailed: it would be incomplete.
         """
         wanted = _wanted(options)
         descendants = Descendants.ALL if recursive else Descendants.ONE
-        if not await self._metadata.access(path, wanted, descendants) and options.loadMetadataType != NEVER:
-            await self._load_listing(path, recursive, wanted, options, call)
-        return wanted.unanswered
-
-    async def _load_listing(self, path: str, recursive: bool, wanted: Wanted, options: Any, call: Call) -> None:
-        """Load the directories of a listing that were never loaded. Raises StorageFailed."""
+        if await self._metadata.access(path, wanted, descendants) or options.loadMetadataType == NEVER:
+            return wanted.unanswered
         always = options.loadMetadataType == ALWAYS
         with self._master.view(call.user) as context:
             inode = lookup(context.tx, path).inode
         if inode is None:
             await self._metadata.load_missing(path, wanted, even_if_absent=always)
         elif inode.is_directory and inode.direct_children_loaded and not recursive and not always:
-            return
+            return wanted.unanswered
         await self._metadata.load_children(
             path, wanted, recursive=recursive, always=always or options.disableAreDescendantsLoadedCheck
         )
+        return wanted.unanswered
 
 
 def _wanted(options: Any) -> Wanted:
@@ -407,34 +417,6 @@ def _reader(path: str, options: Any, call: Call) -> Reader | None:
     if not (options.willRead if options.HasField("willRead") else opens):
         return None
     return Reader(path, call.user, options.readsWhole, options.withObjectAttributes)
-
-
-def _name_before(context: ReadContext, request: PartialListRequest) -> str | None:
-    """Return the name of the child after which a batch begins, "" for the first; None if pages do not help."""
-    if request.recursive or request.offset_count or "/" in request.prefix[1:] or "." in request.prefix[1:2]:
-        return None
-    try:
-        directory = lookup(context.tx, request.path).inode
-    except InvalidPath:
-        return None
-    if directory is None or not directory.is_directory:
-        return None
-    name = (request.start_after or "").removeprefix(request.path.rstrip("/") + "/")
-    if request.offset_id is not None:
-        child = context.tx.get(INODES, request.offset_id)
-        name = child.name if child is not None and child.parent_id == directory.id else ""
-    if "/" in name or name in (".", ".."):
-        return None
-    return name if name or request.prefix[1:] or directory.direct_children_loaded else None
-
-
-def _position_needed(request: PartialListRequest, batch: PartialList, start: str) -> str:
-    """Return up to which position the storage must have been listed for a batch to be right."""
-    if not batch.is_truncated:
-        return request.prefix[1:] + LAST if request.prefix[1:] else END
-    last = batch.infos[-1].name if batch.infos else start
-    # Batches are sorted by name, and the storage by key: there, a directory `a` comes after the file `a-b`.
-    return max((f"{name}/" for name in before_by_name(last) if name > start), default=last)
 
 
 class ListingMessage:

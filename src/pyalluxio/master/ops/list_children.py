@@ -1,0 +1,172 @@
+"""The children of a directory, as every listing reads them: the namespace, merged with pages of the storage.
+
+Rule 1: an inode wins over a page's entry with its name. A page is compared with the namespace when it arrives, and
+        later changes through the cluster are in the inodes.
+Rule 2: an entry without an inode is shown as a stand-in: the inode that loading would create, without id and blocks.
+Rule 3: the reader pulls. Where no page reaches, `Unlisted` is raised. The walk then returns what it has and where it
+        is, and its caller decides whether to wait for the page.
+
+`Children` itself has no pages, and so shows the namespace alone. `namespace.calls.listings` adds them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from heapq import merge
+from itertools import takewhile
+from operator import itemgetter
+
+from msgspec import Struct
+
+from pyalluxio import path as paths
+from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.key_order_walk import children_after
+from pyalluxio.master.ops.step_budget import StepBudget
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import children
+from pyalluxio.master.state.tx import EDGES, INODES
+from pyalluxio.ufs.key_order import END, LAST, before_by_name, just_before
+
+_first = itemgetter(0)
+
+
+class Unlisted(Exception):
+    """A listing has reached a part that the storage must be asked for; it can continue after `fill`."""
+
+    def __init__(self, fill: Callable[[], Awaitable[object]]) -> None:
+        super().__init__()
+        self.fill = fill
+
+
+class Folder(Struct, frozen=True):
+    """A directory or its stand-in, and its current path."""
+
+    inode: Inode
+    path: str
+
+    def below(self, child: Inode) -> Folder:
+        return Folder(child, paths.join(self.path, child.name))
+
+
+class Stretch(Struct, frozen=True):
+    """What is known of a folder up to a position: its inodes, and the `positions` of one page.
+
+    stand_in  returns what to show for one of these that has no inode; None if it is deleted or hidden
+    """
+
+    upto: str = END
+    positions: Sequence[str] = ()
+    stand_in: Callable[[str], Inode | None] = lambda position: None
+
+
+class Children:
+    """Reads directories in the order of names or of keys. All methods and their iterators may raise `Unlisted`.
+
+    The iterators yield None in place of an entry that is not shown, so that it counts for the step's budget.
+    """
+
+    def stretch(self, context: ReadContext, folder: Folder, after: str) -> Stretch:
+        """Return what is known right behind the position of a child."""
+        return Stretch()
+
+    def look_ahead(self, context: ReadContext, folder: Folder, after: str, position: str) -> None:
+        """Prepare for a jump to a later position: if that is near, the pages on the way cost no additional request."""
+
+    def assumed(self, context: ReadContext, folder: Folder, name: str) -> Inode | None:
+        """Return a stand-in for a directory without an inode in which a listing continues; None if there is none."""
+        return None
+
+    def counted(self, context: ReadContext, folder: Folder, budget: StepBudget, *, is_entered: bool) -> Inode:
+        """Return the inode of a folder with the number of its known children; `is_entered`: they are listed next."""
+        return folder.inode
+
+    def directory(self, context: ReadContext, folder: Folder, name: str) -> Folder | None:
+        """Return the subdirectory in which a listing continues."""
+        inode = _child(context, folder, name) or self.assumed(context, folder, name)
+        return folder.below(inode) if inode is not None and inode.is_directory else None
+
+    def by_key(
+        self, context: ReadContext, folder: Folder, after: str, prefix: str = ""
+    ) -> Iterator[tuple[str, Inode | None]]:
+        """Yield the children behind a position whose names begin with a prefix, with their positions."""
+        if (names := context.terms.names_in(folder.path)) is not None:
+            for at in sorted(name + slash for name in names for slash in ("", "/")):
+                if at > after and at.startswith(prefix) and (inode := self._at(context, folder, at)) is not None:
+                    yield at, inode
+            return
+        for start, stretch in self._stretches(context, folder, after, prefix):
+            listed = ((at, None) for at in stretch.positions)
+            loaded = children_after(context.tx, folder.inode.id, start) if folder.inode.child_count else ()
+            last = ""
+            for at, inode in merge(loaded, listed, key=_first):
+                if at > stretch.upto != END or (at > prefix and not at.startswith(prefix)):
+                    break
+                if at != last:
+                    last = at
+                    if at < prefix or (inode is None and _child(context, folder, at.removesuffix("/"))):
+                        yield at, None
+                    else:
+                        yield at, inode or stretch.stand_in(at)
+
+    def by_name(
+        self, context: ReadContext, folder: Folder, after: str, prefix: str = ""
+    ) -> Iterator[tuple[str, Inode | None]]:
+        """Yield the children after a name whose names begin with a prefix, with their names.
+
+        By key, a directory `part` comes after all files `part-…`. So if a page ends among those, a later one has to
+        show whether that directory exists, before the first of them is returned.
+        """
+        if (names := context.terms.names_in(folder.path)) is not None:
+            for name in sorted(name for name in names if name > after and name.startswith(prefix)):
+                yield name, self._at(context, folder, name) or self._at(context, folder, f"{name}/")
+            return
+        tx = context.tx
+        for start, stretch in self._stretches(context, folder, after, prefix):
+            first, positions = max(start + "\0", prefix), set(stretch.positions)
+            undecided = set() if stretch.upto == END else set(before_by_name(stretch.upto))
+            found = {at.removesuffix("/") for at in positions} | undecided
+            listed = [(name, None) for name in sorted(found) if name >= first]
+            both: Iterable[tuple[str, int | None]] = (
+                children(tx, folder.inode.id, first) if folder.inode.child_count else ()
+            )
+            both, last = merge(both, listed, key=_first) if listed else both, ""
+            for name, child_id in takewhile(lambda each: each[0].startswith(prefix), both) if prefix else both:
+                if name > stretch.upto != END:
+                    break
+                if name == last:
+                    continue
+                last = name
+                inode = None if child_id is None else tx.get(INODES, child_id)
+                if inode is None and name in positions:
+                    inode = stretch.stand_in(name)
+                if name in undecided and (inode is None or not inode.length_bytes):  # only these may be directories
+                    self.look_ahead(context, folder, stretch.upto, f"{name}/")
+                    inode = self._at(context, folder, f"{name}/") or (None if inode and inode.is_directory else inode)
+                elif inode is None:
+                    inode = stretch.stand_in(f"{name}/")
+                yield name, inode
+
+    def _stretches(
+        self, context: ReadContext, folder: Folder, after: str, prefix: str
+    ) -> Iterator[tuple[str, Stretch]]:
+        after, end = (max(after, just_before(prefix)), prefix + LAST) if prefix else (after, END)
+        while after < end:
+            stretch = self.stretch(context, folder, after)
+            yield after, stretch
+            after = stretch.upto
+
+    def _at(self, context: ReadContext, folder: Folder, position: str) -> Inode | None:
+        """Return the child with exactly this position."""
+        stretch = self.stretch(context, folder, just_before(position))
+        while stretch.upto < position and stretch.upto != END:
+            stretch = self.stretch(context, folder, stretch.upto)
+        inode = _child(context, folder, position.removesuffix("/")) or stretch.stand_in(position)
+        return inode if inode is not None and inode.is_directory == position.endswith("/") else None
+
+
+NAMESPACE = Children()
+
+
+def _child(context: ReadContext, folder: Folder, name: str) -> Inode | None:
+    child_id = context.tx.get(EDGES, (folder.inode.id, name)) if name and folder.inode.child_count else None
+    return None if child_id is None else context.tx.get(INODES, child_id)
