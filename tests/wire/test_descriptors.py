@@ -181,7 +181,12 @@ ADDITIONS = {
     },
     "alluxio.grpc.file.FileSystemHeartbeatPOptions": {"failedFiles": 10001, "failures": 10002},
     "alluxio.grpc.block.CommitBlockPRequest": {"needsFile": 10001},
-    "alluxio.grpc.file.ListStatusPOptions": {"messageLength": 10001},
+    "alluxio.grpc.file.ListStatusPOptions": {
+        "messageLength": 10001,
+        "withoutIds": 10002,
+        "namePrefix": 10003,
+        "resumeAfter": 10004,
+    },
     "alluxio.grpc.file.ListStatusPResponse": {"unanswered": 10001},
     "alluxio.grpc.file.UnmountPResponse": {"dropped": 10001},
     "alluxio.grpc.file.CreateDirectoryPOptions": {"hasDefaultMode": 10020, "unmaskedMode": 10021},

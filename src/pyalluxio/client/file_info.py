@@ -130,6 +130,11 @@ class FileInfo(NamedTuple):
         return stable_id(self.path, self.ufs_fingerprint, 0 if self.is_directory else self.length)
 
     @property
+    def has_id(self) -> bool:
+        """False for an object that a listing with `with_ids=False` has not loaded; it has no blocks, either."""
+        return self.file_id != -1
+
+    @property
     def is_direct(self) -> bool:
         """Whether the client has this status from the under storage, since no master answered; its ids are made up."""
         return self.file_id < -1

@@ -393,6 +393,8 @@ def list_status(
     load_metadata_only: bool = False,
     exclude_mount_info: bool = False,
     sync_interval_ms: int | None = None,
+    with_ids: bool = True,
+    prefix: str = "",
 ) -> Any:
     """Return the options of ListStatus."""
     options = pb.ListStatusPOptions(
@@ -401,6 +403,8 @@ def list_status(
         recursive=recursive,
         commonOptions=common(defaults, sync_interval_ms=sync_interval_ms),
         messageLength=LISTED_AT_ONCE,
+        withoutIds=not with_ids or None,
+        namePrefix=prefix or None,
     )
     if exclude_mount_info:
         options.excludeMountInfo = True

@@ -239,10 +239,18 @@ class PathCalls:
         load_metadata_type: str | None = None,
         exclude_mount_info: bool = False,
         sync_interval_ms: int | None = None,
+        with_ids: bool = True,
+        prefix: str = "",
     ) -> AsyncIterator[FileInfo]:
-        """Yield a directory's children, all descendants parents first when `recursive`, or a file itself."""
+        """Yield a directory's children, all descendants parents first when `recursive`, or a file itself.
+
+        with_ids  False: the master keeps no record of objects that are new to it; see `FileInfo.has_id`
+        prefix    only the children whose names begin with it, and what is below them
+        """
         pages = self._status_pages(
             path,
+            with_ids=with_ids,
+            prefix=prefix,
             recursive=recursive,
             load_metadata_type=load_metadata_type,
             exclude_mount_info=exclude_mount_info,
@@ -262,6 +270,8 @@ class PathCalls:
         load_metadata_only: bool = False,
         exclude_mount_info: bool = False,
         sync_interval_ms: int | None = None,
+        with_ids: bool = True,
+        prefix: str = "",
         unanswered: Callable[[str], None] | None = None,
         only: Callable[[FileInfo], bool] | None = None,
     ) -> AsyncGenerator[list[FileInfo], None]:
@@ -278,11 +288,15 @@ class PathCalls:
             load_metadata_only=load_metadata_only,
             exclude_mount_info=exclude_mount_info,
             sync_interval_ms=sync_interval_ms,
+            with_ids=with_ids,
+            prefix=prefix,
         )
-        is_continued = False
+        is_continued, begin = False, f"{path.rstrip('/')}/{prefix}"
         async with self._naming_files_on_the_way(path):
             async for page in self._lookups.list_status(path, wanted, unanswered):
                 selected = page if only is None else list(filter(only, page))
+                if prefix:
+                    selected = [found for found in selected if found.path.startswith(begin)]
                 self.prefetcher.listed(selected, is_continued=is_continued)
                 is_continued = True
                 yield selected
@@ -302,16 +316,20 @@ class PathCalls:
         offset_count: int | None = None,
         prefix: str | None = None,
         load_metadata_type: str | None = None,
+        with_ids: bool = True,
     ) -> tuple[list[FileInfo], bool, int]:
         """Return one page of a listing: (files, more remain, number of direct children or -1 if recursive).
 
         The next page starts after the id of the last file (`offset_id`), after a path (`start_after`), or after a
         number of entries (`offset_count`). `prefix` limits the listing to paths that begin with it, relative to `path`.
+        Without ids, as in `iterate_status`, a page may be shorter although more remain, and the last may be empty.
         """
         path = self._path_to_read(path)
         page = await self._lookups.list_status_partial(
             path,
-            options.list_status(self._defaults_at(path), recursive=recursive, load_metadata_type=load_metadata_type),
+            options.list_status(
+                self._defaults_at(path), recursive=recursive, load_metadata_type=load_metadata_type, with_ids=with_ids
+            ),
             offset_id=offset_id,
             start_after=start_after,
             offset_count=offset_count,

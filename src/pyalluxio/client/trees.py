@@ -42,7 +42,7 @@ async def walk(fs: PathCalls, top: str) -> AsyncIterator[tuple[str, list[str], l
     while waiting:
         directory = waiting.pop()
         try:
-            children = await fs.list_status(directory)
+            children = await fs.list_status(directory, with_ids=False)
         except _NOT_LISTABLE:
             if directory == top:
                 raise
@@ -68,18 +68,18 @@ async def glob(fs: PathCalls, pattern: str) -> list[str]:
     steps = [None if part == ANY_DEPTH else re.compile(fnmatch.translate(part)) for part in parts[fixed:]]
     try:
         if None in steps:
-            below = [child.path async for child in fs.iterate_status(base, recursive=True) if child.path != base]
+            found = fs.iterate_status(base, recursive=True, with_ids=False, prefix=fixed_prefix(parts[fixed]))
+            below = [child.path async for child in found if child.path != base]
             return sorted(path for path in below if _matches(paths.relative(path, base).split("/"), steps))
-        return sorted([path async for path in _matching(fs, base, steps)])
+        return sorted([path async for path in _matching(fs, base, parts[fixed:])])
     except (NotFound, NotDirectory):
         return []
 
 
-async def _matching(fs: PathCalls, base: str, steps: Sequence[re.Pattern[str] | None]) -> AsyncIterator[str]:
+async def _matching(fs: PathCalls, base: str, parts: Sequence[str]) -> AsyncIterator[str]:
     """Yield what matches below a directory, listing only directories that match."""
-    step, rest = steps[0], steps[1:]
-    assert step is not None
-    async for child in fs.iterate_status(base):
+    step, rest = re.compile(fnmatch.translate(parts[0])), parts[1:]
+    async for child in fs.iterate_status(base, with_ids=False, prefix=fixed_prefix(parts[0])):
         if child.path == base or not step.match(child.name):
             continue
         if not rest:
@@ -113,6 +113,11 @@ def _skipping(positions: set[int], steps: Sequence[re.Pattern[str] | None]) -> s
             position += 1
             found.add(position)
     return found
+
+
+def fixed_prefix(pattern: str) -> str:
+    """Return what precedes the first wildcard of a pattern within its name."""
+    return re.split(r"[*?\[]", pattern, maxsplit=1)[0].rpartition("/")[2]
 
 
 def _is_magic(part: str) -> bool:

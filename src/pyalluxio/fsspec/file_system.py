@@ -38,6 +38,7 @@ from pyalluxio.client.file_system import authority_of
 from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler, move_window, off_the_loop
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.read.prefetching import reading_many
+from pyalluxio.client.trees import fixed_prefix
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.errors import (
     AlluxioError,
@@ -89,6 +90,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     protocol = "alluxio"
     root_marker = "/"
     _details_of = staticmethod(details_of)
+    _shows_ids = True  # in those details; the master then has to load each listed object
 
     def __init__(
         self,
@@ -275,17 +277,31 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _isfile(self, path: str) -> bool:
         return await self._type(path, confirm_absence=True) == "file"
 
-    async def _ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
-        found = [one async for one in self._entries(self._strip_protocol(path))]
+    async def _ls(
+        self, path: str, detail: bool = True, *, with_ids: bool = True, name_prefix: str = "", **_: Any
+    ) -> list[Any]:
+        found = [one async for one in self._entries(self._strip_protocol(path), detail and with_ids, name_prefix)]
         return found if detail else [one["name"] for one in found]
 
-    async def _entries(self, path: str, *, recursive: bool = False) -> AsyncIterator[Details]:
-        async for status in (await self.client()).iterate_status(path, recursive=recursive):
+    async def _entries(
+        self, path: str, with_ids: bool, prefix: str, *, recursive: bool = False
+    ) -> AsyncIterator[Details]:
+        async for status in (await self.client()).iterate_status(
+            path, recursive=recursive, with_ids=with_ids and self._shows_ids, prefix=prefix
+        ):
             if status.is_completed:
                 yield self._details_of(status)
 
     async def _find(
-        self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **_: Any
+        self,
+        path: str,
+        maxdepth: int | None = None,
+        withdirs: bool = False,
+        detail: bool = False,
+        *,
+        with_ids: bool = True,
+        name_prefix: str = "",
+        **_: Any,
     ) -> Any:
         if maxdepth is not None and maxdepth < 1:
             raise ValueError(f"maxdepth is {maxdepth}; it must be at least 1.")
@@ -294,39 +310,41 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         with contextlib.suppress(*_MISSING):
             if withdirs:
                 found[path] = await self._info(path)
-            found |= await (self._tree(path) if maxdepth is None else self._levels(path, maxdepth))
+            listed = path, detail and with_ids, name_prefix
+            found |= await (self._tree(*listed) if maxdepth is None else self._levels(*listed, maxdepth))
         names = sorted(name for name, one in found.items() if withdirs or one["type"] == "file")
         return {name: found[name] for name in names} if detail else names
 
-    async def _tree(self, path: str) -> dict[str, Details]:
+    async def _tree(self, path: str, with_ids: bool, prefix: str) -> dict[str, Details]:
         """Return everything below a path: by one listing, unless that fails for a single directory."""
         try:
-            return {one["name"]: one async for one in self._entries(path, recursive=True)}
+            return {one["name"]: one async for one in self._entries(path, with_ids, prefix, recursive=True)}
         except _NOT_LISTABLE:
-            return await self._levels(path, math.inf)
+            return await self._levels(path, with_ids, prefix, math.inf)
 
-    async def _levels(self, path: str, depth: float) -> dict[str, Details]:
+    async def _levels(self, path: str, with_ids: bool, prefix: str, depth: float) -> dict[str, Details]:
         """Return what is at most `depth` levels below a path; the directories of one level are listed together.
 
         A directory below the path that has just been deleted, or may not be read, counts as empty.
         """
         found: dict[str, Details] = {}
-        level = await self._ls(path)
+        level = await self._ls(path, with_ids=with_ids, name_prefix=prefix)
         while level:
             found |= {one["name"]: one for one in level}
             depth -= 1
             folders = [one["name"] for one in level if depth and one["type"] == "directory"]
-            listings = await self._batch([self._ls_if_possible(folder) for folder in folders])
+            listings = await self._batch([self._ls_if_possible(folder, with_ids) for folder in folders])
             level = [one for listing in listings for one in listing]
         return found
 
-    async def _ls_if_possible(self, folder: str) -> list[Details]:
+    async def _ls_if_possible(self, folder: str, with_ids: bool) -> list[Details]:
         try:
-            return await self._ls(folder)
+            return await self._ls(folder, with_ids=with_ids)
         except _NOT_LISTABLE:
             return []
 
     async def _glob(self, path: str, *args: Any, **options: Any) -> Any:
+        options |= {"with_ids": options.get("detail", False), "name_prefix": fixed_prefix(self._strip_protocol(path))}
         matches = await super()._glob(path, *args, **options)
         (await self.client()).prefetcher.order.add_listing(list(matches))
         return matches
@@ -335,7 +353,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = "omit", **options: Any
     ) -> Any:
         """Yield each directory with the names in it. Only missing and unreadable ones are omitted."""
-        walk = _Walk(path, maxdepth, topdown, on_error)
+        walk, options["with_ids"] = _Walk(path, maxdepth, topdown, on_error), options.get("detail", False)
         while walk.waiting:
             step = walk.waiting.pop()
             levels = [step.level] if step.level else super().walk(step.path, 1, on_error=step.on_error, **options)
@@ -345,7 +363,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _walk(
         self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = "omit", **options: Any
     ) -> Any:
-        walk = _Walk(path, maxdepth, topdown, on_error)
+        walk, options["with_ids"] = _Walk(path, maxdepth, topdown, on_error), options.get("detail", False)
         while walk.waiting:
             step = walk.waiting.pop()
             level = step.level
@@ -355,7 +373,7 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
                 yield one
 
     async def _du(self, path: str, total: bool = True, maxdepth: int | None = None, **options: Any) -> Any:
-        found = await self._find(path, maxdepth=maxdepth, detail=True, **options)
+        found = await self._find(path, maxdepth=maxdepth, detail=True, with_ids=False, **options)
         sizes = {name: one["size"] for name, one in found.items()}
         return sum(sizes.values()) if total else sizes
 

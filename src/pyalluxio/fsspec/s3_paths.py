@@ -98,6 +98,8 @@ _PARQUET = Redirection(_is_cached)
 class _Cluster(AlluxioFileSystem):
     """The cluster, with the details of s3fs."""
 
+    _shows_ids = False
+
     @staticmethod
     def _details_of(status: FileInfo) -> Details:
         if status.is_directory:
@@ -255,8 +257,12 @@ class CachedS3FileSystem(AsyncFileSystem):  # type: ignore[misc]
         at = await self._mounted(path)
         if at is None:
             return await self._direct(path)._find(path, maxdepth=maxdepth, withdirs=withdirs, detail=detail, **options)
-        found = at.all_named((await self._cluster._find(at.path, maxdepth, withdirs, detail=True)).values())
-        if prefix := options.get("prefix"):
+        prefix = options.get("prefix") or ""
+        below = await self._cluster._find(
+            at.path, maxdepth, withdirs, detail=True, name_prefix=prefix.partition("/")[0]
+        )
+        found = at.all_named(below.values())
+        if prefix:
             found = [one for one in found if one["name"].startswith(f"{self._strip_protocol(path)}/{prefix}")]
         return {one["name"]: one for one in found} if detail else [one["name"] for one in found]
 

@@ -402,7 +402,7 @@ class Requests:
 
     def _listed(self, listing: Listing, status: FileInfo) -> Node | None:
         """Return the node of a listed entry; None if the kernel should look it up when it needs it."""
-        if listing.node.changed_s > listing.asked_s or len(self._nodes) >= LISTED_NODES_MAX:
+        if not status.has_id or listing.node.changed_s > listing.asked_s or len(self._nodes) >= LISTED_NODES_MAX:
             return None
         node = self._nodes.learn(listing.node, status.name, Attributes.of(status), listing.asked_s)
         if node is not None and listing.is_unchanged:

@@ -56,10 +56,11 @@ class KnownContents(Contents):
         self.loaded: list[str] = []
         self.load_error: Exception | None = None
 
-    async def load(self, folder: str, user: str = VISITOR) -> None:
+    async def load(self, folder: str, user: str = VISITOR, **part: Any) -> list[Any]:
         self.loaded.append(folder)
         if self.load_error is not None:
             raise self.load_error
+        return []
 
     @asynccontextmanager
     async def opened(self, path: str, user: str = VISITOR) -> AsyncIterator[Any]:

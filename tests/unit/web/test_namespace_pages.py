@@ -270,11 +270,12 @@ async def test_a_large_folder_is_loaded_to_its_end(monkeypatch: pytest.MonkeyPat
     began, may_end = asyncio.Queue[str](), asyncio.Event()
 
     class Files:
-        async def load_metadata(self, folder: str, *, always: bool) -> None:
+        async def list_status_partial(self, folder: str, **part: Any) -> Any:
             began.put_nowait(folder)
             await may_end.wait()
             if folder == "/broken":
                 raise NotLeader("No leader")
+            return [], False, 0
 
     async def connected(self: Contents, user: str) -> Any:
         return Files()
@@ -295,7 +296,7 @@ async def test_a_large_folder_is_loaded_to_its_end(monkeypatch: pytest.MonkeyPat
     waiting = asyncio.gather(loading.load("/many"), loading.load("/broken"), return_exceptions=True)
     may_end.set()
     found = await waiting
-    assert found[0] is None
+    assert found[0] == []
     assert isinstance(found[1], NotLeader)
 
 

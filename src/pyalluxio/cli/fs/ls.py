@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pyalluxio.cli.forms import form_options, listing
+from pyalluxio.cli.forms import TEXT, form_options, listing
 from pyalluxio.cli.fs.support import arity, each, fs_command, paths_argument, run
 
 if TYPE_CHECKING:
@@ -85,7 +85,11 @@ def command(
                 show(await fs.get_status(path, load_metadata_type=load_type))
                 return
             found = fs.iterate_status(
-                path, recursive=recursive, load_metadata_type=load_type, exclude_mount_info=omit_mount_info
+                path,
+                recursive=recursive,
+                load_metadata_type=load_type,
+                exclude_mount_info=omit_mount_info,
+                with_ids=load_metadata or form != TEXT,
             )
             if sort is None and not reverse:
                 # The master lists by name, parents first: nothing needs to be buffered.

@@ -332,7 +332,8 @@ class MasterClient:
         try:
             while True:
                 address = None
-                yielded.start_again()
+                if last := yielded.start_again():
+                    request.options.resumeAfter = last
                 try:
                     search.looks()
                     address = await self.finder.leader()
@@ -353,6 +354,10 @@ class MasterClient:
                 except AlluxioError as error:
                     if not yielded.can_go_on:
                         raise
+                    if yielded.has_advanced:  # the deadlines are for waiting, not for the length of a listing
+                        retry = self.retry()
+                        if error.status is Status.DEADLINE_EXCEEDED:
+                            continue
                     await self._wait_or_raise(retry, search, error, address)
         finally:
             search.ends()
@@ -603,8 +608,14 @@ class _Yielded:
         self._last: list[str] | None = None
         self._until: list[str] | None = None
 
-    def start_again(self) -> None:
+    def start_again(self) -> str:
+        """Begin another attempt; return the last path so far."""
         self._until = self._last
+        return "/".join(self._last or ())
+
+    @property
+    def has_advanced(self) -> bool:
+        return self._last != self._until
 
     def is_new(self, path: str) -> bool:
         """Note a path; say whether it has not been yielded before."""

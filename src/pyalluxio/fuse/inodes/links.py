@@ -83,6 +83,10 @@ class Links:
 
         Raises:   AlluxioError: the file cannot be read now, so its type is unknown.
         """
+        if not status.has_id:
+            status = await self._fs().get_status(status.path)
+            if not is_unclear(status):
+                return status
         target = self._targets.get(status.file_id)
         if target is None:
             try:

@@ -73,6 +73,7 @@ class Listing:
                 path,
                 batch_size=PAGE_ENTRIES,
                 start_after=self._last_name,
+                with_ids=False,
             )
             if page and page[0].path == path:  # another client has replaced it by a file
                 raise stale()

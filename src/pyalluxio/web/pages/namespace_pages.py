@@ -3,14 +3,14 @@
 Rule 1: visitors are anonymous, and see what the permission bits for others allow; see `visitor`.
 Rule 2: the content of a file never reaches a browser as a document: it is escaped text on a page, or an attachment.
 Rule 3: folders and files are read from this master's own state, so they are available without a leader. Only the
-        content of files, and folders of an under storage that have not been listed yet, need the leader.
+        content of files, and folders of an under storage that are not loaded, need the leader.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, aclosing, contextmanager
 from typing import Any
 from urllib.parse import quote
@@ -21,19 +21,20 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, Internal, InvalidPath, NotFound, PermissionDenied, ResourceExhausted
 from pyalluxio.master.ops import checks
 from pyalluxio.master.state.acl import EXECUTE, NONE
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.web.auth.visitor import VISITOR, VisitorView, files, is_readable, user_of, verified_user_of
+from pyalluxio.web.auth.visitor import VISITOR, VisitorView, files, is_readable, user_of
 from pyalluxio.web.pages.site import FILES, Site, closed, page_number
 from pyalluxio.web.sources.contents import Contents
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.master_sources import MasterSources
 from pyalluxio.web.views.excerpt import EXCERPT_BYTES, excerpt
 from pyalluxio.web.views.file import FileView, file
-from pyalluxio.web.views.folder import FolderView, folder
+from pyalluxio.web.views.folder import ROWS_MAX, FolderView, folder
 from pyalluxio.web.views.jobs import load_of, progress
 from pyalluxio.web.views.master import quorum_of
 
@@ -59,8 +60,8 @@ def routes(
         facts, path = await asked(request)
         view, waits = look(sources.view, path, request), ""
         if view is None or (isinstance(view, FolderView) and view.is_unread):
-            waits = await _load(sources.contents, path, verified_user_of(request))
-            view = look(sources.view, path, request)
+            listed, waits = await _load(sources.contents, path, request)
+            view = look(sources.view, path, request, listed)
         if view is None:
             raise HTTPException(503 if waits else 404, waits or f"There is no “{path}” in the namespace.")
         template = "folder.html" if isinstance(view, FolderView) else "file.html"
@@ -94,7 +95,9 @@ def routes(
     return [Route("/browse", browse), Route("/excerpt", beginning), Route("/download", download)]
 
 
-def look(view: VisitorView, path: str, request: Request) -> FolderView | FileView | None:
+def look(
+    view: VisitorView, path: str, request: Request, listed: Sequence[FileInfo] = ()
+) -> FolderView | FileView | None:
     """Return what the user sees at a path; None if this master knows nothing there.
 
     Raises:   HTTPException: access is denied.
@@ -113,7 +116,7 @@ def look(view: VisitorView, path: str, request: Request) -> FolderView | FileVie
         if not checks.may(context, inode, EXECUTE):
             raise PermissionDenied(path)
         after, before, begin = (query.get(name, "") for name in ("after", "before", "begin"))
-        return folder(context, path, inode, after=after, before=before, begin=begin)
+        return folder(context, path, inode, after=after, before=before, begin=begin, listed=listed)
 
 
 @contextmanager
@@ -148,17 +151,17 @@ def unanswered(path: str, error: Exception) -> str:
     )
 
 
-async def _load(contents: Contents, path: str, user: str) -> str:
-    """Have the leader list the under storage; returns why that is not finished, "" if it is."""
+async def _load(contents: Contents, path: str, request: Request) -> tuple[list[FileInfo], str]:
+    """Return the leader's entries for a page of a folder, or why there are none."""
+    after, begin = (request.query_params.get(name, "") for name in ("after", "begin"))
     try:
-        await contents.load(path, user)
+        return await contents.load(path, user_of(request), after=after, begin=begin, count=ROWS_MAX + 1), ""
     except TimeoutError:
-        return "The listing of the under storage is not complete yet. Reload the page in a few seconds."
+        return [], "The listing of the under storage is not complete yet. Reload the page in a few seconds."
     except NotFound:
-        return ""
+        return [], ""
     except AlluxioError as error:
-        return f"The under storage could not be listed: {error}"
-    return ""
+        return [], f"The under storage could not be listed: {error}"
 
 
 class Download(Response):

@@ -21,6 +21,7 @@ from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.wire.auth.users import text_of
 
 if TYPE_CHECKING:
+    from pyalluxio.client.file_info import FileInfo
     from pyalluxio.client.file_system import AsyncFileSystem
     from pyalluxio.client.read.file_reader import AsyncFileReader
 
@@ -43,7 +44,7 @@ class Contents:
         self._conf = conf
         self._files: AsyncFileSystem | None = None
         self._open_count = 0
-        self._loads: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._loads: dict[tuple[str, ...], asyncio.Task[list[FileInfo]]] = {}
         self._pace = Pace(BYTES_PER_S)
 
     async def _file_system(self) -> AsyncFileSystem:
@@ -71,27 +72,41 @@ class Contents:
         finally:
             await files.close()
 
-    async def load(self, folder: str, user: str = VISITOR) -> None:
-        """Have the leader list a folder in the under storage, if that has not happened yet.
+    async def load(
+        self, folder: str, user: str = VISITOR, *, after: str = "", begin: str = "", count: int = 1
+    ) -> list[FileInfo]:
+        """Return the leader's next `count` entries of a folder after a name, among those that `begin` with a text.
 
         Raises:   AlluxioError; TimeoutError: it takes longer than a visitor waits, and continues.
         """
-        key = folder, text_of(user)
+        key = folder, text_of(user), after, begin
         task = self._loads.get(key)
         if task is None:
             if len(self._loads) >= LOADS_MAX:
                 raise ResourceExhausted(f"{LOADS_MAX} other folders are being loaded. Try again in a few seconds.")
-            # A separate task, since a call with a visitor's timeout would never complete a large folder.
-            task = self._loads[key] = asyncio.create_task(self._load(folder, user))
+            # A separate task: a storage without pages has to list the whole folder, which may outlast a visitor.
+            task = self._loads[key] = asyncio.create_task(self._load(folder, user, after, begin, count))
             task.add_done_callback(lambda done: self._loaded(key, done))
         async with asyncio.timeout(ANSWER_S):
-            await asyncio.shield(task)
+            return await asyncio.shield(task)
 
-    async def _load(self, folder: str, user: str) -> None:
+    async def _load(self, folder: str, user: str, after: str, begin: str, count: int) -> list[FileInfo]:
+        found: list[FileInfo] = []
+        has_more = "/" not in begin + after and begin != ".."
         async with self._files_of(user) as files:
-            await files.load_metadata(folder, always=False)
+            while has_more and len(found) < count:
+                page, has_more, _ = await files.list_status_partial(
+                    folder,
+                    batch_size=count - len(found),
+                    start_after=found[-1].name if found else after,
+                    prefix=begin,
+                    load_metadata_type="ONCE",
+                    with_ids=False,
+                )
+                found += page
+        return [status for status in found if status.path != folder and status.name.startswith(begin)]
 
-    def _loaded(self, key: tuple[str, str], task: asyncio.Task[None]) -> None:
+    def _loaded(self, key: tuple[str, ...], task: asyncio.Task[list[FileInfo]]) -> None:
         del self._loads[key]
         if not task.cancelled() and (error := task.exception()) is not None:
             # The waiting visitors get the error; the next one starts again.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import cached_bytes
@@ -62,6 +63,21 @@ class EntryRows:
             return f"{100 * cached_bytes(self._context, inode, inode.block_ids) // inode.length_bytes} %"
         held = sum(1 for block_id in inode.block_ids if self._context.locations(block_id))
         return f"{100 * held // len(inode.block_ids)} %"
+
+
+def listed_row(status: FileInfo) -> EntryRow:
+    """Return the row of an entry that the leader has listed, and that has no inode here."""
+    return EntryRow(
+        name=status.name,
+        link=browse_link(status.path),
+        is_folder=status.is_directory,
+        size=f"{status.length:,} entries" if status.is_directory else words.size(status.length),
+        cached="" if status.is_directory or not status.length else f"{status.in_alluxio_percentage} %",
+        marks=(),
+        owner=f"{status.owner}:{status.group}",
+        mode=f"{'d' if status.is_directory else '-'}{format_mode(status.mode)}",
+        changed=words.time_text(status.last_modification_time_ms),
+    )
 
 
 def marks(inode: Inode) -> tuple[str, ...]:

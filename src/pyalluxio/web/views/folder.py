@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 
 from msgspec import Struct
 
 from pyalluxio import path as paths
+from pyalluxio.client.file_info import FileInfo
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.web.links import browse_link
-from pyalluxio.web.views.entries import EntryRow, EntryRows, crumbs
+from pyalluxio.web.views.entries import EntryRow, EntryRows, crumbs, listed_row
 
 ROWS_MAX = 100
 
@@ -22,7 +24,7 @@ class FolderView(Struct, frozen=True):
     note              which part of the folder this is, "" for all of it
     begin             the prefix of a search
     first, previous, next  links to other parts, "" where there is none
-    is_unread         it has not been listed yet, so its content in the under storage is unknown
+    is_unread         its content in the under storage is not loaded, so only the leader can list it
     """
 
     path: str
@@ -48,8 +50,11 @@ def folder(
     before: str = "",
     begin: str = "",
     rows_max: int = ROWS_MAX,
+    listed: Sequence[FileInfo] = (),
 ) -> FolderView:
     """Return the entries after a name, or the last ones before another; `begin` keeps names that begin with it.
+
+    listed  the same entries from the leader, with objects that have no inodes. A bucket cannot be listed backwards.
 
     Cost: one read per row, at any position.
     """
@@ -57,11 +62,18 @@ def folder(
         named, has_less, has_more = _names(context, inode.id, after, before, begin, rows_max)
     else:
         named, has_less, has_more = _names_towards_limits(context, path, inode.id), False, False
-    maker, rows = EntryRows(context), []
+    maker, by_name = EntryRows(context), {}
     for name, child_id in named:
         child = context.tx.get(INODES, child_id)
         if child is not None:
-            rows.append(maker.row(child, paths.join(path, name)))
+            by_name[name] = maker.row(child, paths.join(path, name))
+    if is_paged := bool(listed) and not before and not inode.direct_children_loaded:
+        by_name = {status.name: listed_row(status) for status in listed} | by_name
+        has_more = has_more or len(by_name) > rows_max
+    rows = [by_name[name] for name in sorted(by_name)[:rows_max]]
+    total = f"{inode.child_count if is_covered and not is_paged else len(rows):,}"
+    if is_paged and (has_less or has_more or begin):
+        total = f"At least {max(inode.child_count, len(by_name)):,}"
     kept = {"begin": begin} if begin else {}
     is_part = has_less or has_more
     return FolderView(
@@ -69,12 +81,12 @@ def folder(
         crumbs=crumbs(path),
         about=maker.row(inode, path, path),
         rows=tuple(rows),
-        total=f"{inode.child_count if is_covered else len(rows):,}",
-        note=f"“{named[0][0]}” to “{named[-1][0]}”" if is_part and named else "",
+        total=total,
+        note=f"“{rows[0].name}” to “{rows[-1].name}”" if is_part and rows else "",
         begin=begin,
         first=browse_link(path, **kept) if has_less else "",
-        previous=browse_link(path, before=named[0][0], **kept) if has_less and named else "",
-        next=browse_link(path, after=named[-1][0], **kept) if has_more and named else "",
+        previous=browse_link(path, before=rows[0].name, **kept) if has_less and rows and not is_paged else "",
+        next=browse_link(path, after=rows[-1].name, **kept) if has_more and rows else "",
         is_unread=is_covered and not inode.direct_children_loaded,
         pinned=inode.pinned,
     )

@@ -15,6 +15,7 @@ from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
 from tests.support.clocks import count_only_waiting
+from tests.support.master.listing_calls import batch, keys, length, tree_of
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, methods
 from tests.support.scale import rounds
@@ -35,61 +36,8 @@ def small_pages(monkeypatch: pytest.MonkeyPatch) -> int:
     return 5
 
 
-async def length(master: Harness, path: str, **options: Any) -> int | None:
-    """Return the length of a file, which tells its versions apart; None if there is no such file."""
-    try:
-        info = await master.status(path, **options)
-    except (FileDoesNotExist, InvalidPath):
-        return None
-    return None if info.folder else int(info.length)
-
-
-async def keys(
-    master: Harness, path: str, *, prefix: str = "", after: str = "", recursive: bool = True, count: int = 1 << 20
-) -> dict[str, int]:
-    """Return up to `count` positions with their lengths as the S3 endpoint gathers them; directories have 0."""
-    found: dict[str, int] = {}
-    while len(found) < count:
-        request = messages.ListStatusPartialPRequest(path=path)
-        request.options.options.recursive, request.options.options.loadMetadataType = recursive, messages.ONCE
-        asked = request.options.keys
-        asked.prefix, asked.after, asked.count = prefix, after, min(1000, count - len(found))
-        try:
-            page = (await master.call("list_status_partial", request)).keys
-        except (FileDoesNotExist, InvalidPath):
-            break
-        found |= {at: 0 if at.endswith("/") else size for at, size in zip(page.positions, page.lengths, strict=True)}
-        if not page.HasField("next"):
-            break
-        assert page.next > after
-        after = page.next
-    return found
-
-
-async def batch(master: Harness, path: str, after: str, size: int) -> list[str]:
-    """Return the names in one batch of a partial listing, as a mount asks for them."""
-    request = messages.ListStatusPartialPRequest(path=path)
-    request.options.options.loadMetadataType = messages.ONCE
-    request.options.startAfter, request.options.batchSize = after, size
-    try:
-        infos = (await master.call("list_status_partial", request)).fileInfos
-    except (FileDoesNotExist, InvalidPath):
-        return []
-    return [info.name for info in infos if info.path != path]
-
-
 async def set_for_path(master: Harness, path: str, properties: dict[str, str]) -> None:
     await StorePathConfiguration(master.store, master.master).add_path_properties(path, properties)
-
-
-def tree_of(buckets: dict[str, MemoryBucket]) -> dict[str, int]:
-    """Return the positions and lengths of everything in some buckets, which are mounted at these positions."""
-    tree = dict.fromkeys(filter(None, buckets), 0)
-    for mount, bucket in buckets.items():
-        for key, stored in bucket.objects.items():
-            tree[mount + key] = stored.length_bytes
-            tree |= {mount + key[: end + 1]: 0 for end, letter in enumerate(key) if letter == "/"}
-    return dict(sorted(tree.items()))
 
 
 # --- every answer --------------------------------------------------------------------------------------------------
@@ -164,7 +112,8 @@ async def test_every_form_of_status_and_listing_is_young_enough(seed: int, small
                 ]
             else:
                 try:
-                    infos = [info for info in await master.infos(path, recursive=recursive) if info.path != path]
+                    infos = await master.infos(path, recursive=recursive, withoutIds=rng.random() < 0.7)
+                    infos = [info for info in infos if info.path != path]
                 except (FileDoesNotExist, InvalidPath):
                     infos = []
                 found = {i.path[1 + len(folder) :] + "/" * i.folder: 0 if i.folder else i.length for i in infos}
