@@ -86,6 +86,6 @@ async def _matching(invocation: Invocation, incomplete: str) -> list[str]:
         fs = await AsyncFileSystem.connect(configuration=invocation.configuration(), cluster_defaults=False)
         async with fs:
             found, _, _ = await fs.list_status_partial(
-                folder or "/", prefix=beginning or None, batch_size=NAMES_MAX, load_metadata_type="NEVER"
+                folder or "/", prefix=beginning or None, batch_size=NAMES_MAX, with_ids=False
             )
     return [f"{folder}/{file.name}{'/' if file.is_directory else ''}" for file in found]

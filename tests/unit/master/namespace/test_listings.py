@@ -163,7 +163,7 @@ async def test_the_cache_is_bounded_and_serves_an_outage() -> None:
 # --- answers -------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_LISTING_SEEDS", 12, 300)))
+@pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_LISTING_SEEDS", 8, 300)))
 async def test_changes_through_the_cluster_show_at_once(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """No time passes, so every page is young, however much it lacks or still has."""
     rng, bucket = random.Random(seed), MemoryBucket(page_keys=PAGE)

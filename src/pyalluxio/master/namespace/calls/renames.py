@@ -31,6 +31,7 @@ async def rename(
     # A file that is being completed had its name checked when it was created.
     if not (paths.is_temporary(request.path) and metadata.revalidation.has_max_age(request.new_path)):
         await metadata.access(request.new_path, wanted, Descendants.ONE, lists=False)
+        await metadata.load_parent(request.new_path)
     if master.settings.is_secure and _may_be_directory(master, request.path):
         await metadata.load_before_claim(request.new_path)
     if request.s3_overwrite:

@@ -459,7 +459,7 @@ class Metadata:
         return False
 
     async def bring_back(self, path: str, descendants: Descendants = Descendants.NONE) -> None:
-        """Load what may have been forgotten of a path and its `descendants`, for a call that only looks at inodes.
+        """Load what was forgotten or only listed of a path and its `descendants`, for a call that only looks at inodes.
 
         Otherwise it would deny that a file exists, or a recursive chmod would leave some files out.
 
@@ -467,7 +467,7 @@ class Metadata:
         """
         await self.first_reads.until_committed(path)
         await self.revalidation.load_listed(path, Wanted(), descendants)
-        if self.may_be_forgotten(path):
+        if self.may_be_forgotten(path) or self.may_be_object(path):
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
                 await self.load_missing(path, Wanted(), even_if_absent=False)
         await self._bring_back_below(path, descendants)
@@ -767,7 +767,7 @@ class Metadata:
         """
         is_answered = await self._access(path, wanted, descendants, lists=lists)
         # A listing may have shown objects whose page is no longer kept, and whose answers do not expire.
-        may_be_listed = is_answered is None and self._may_be_object(path)
+        may_be_listed = is_answered is None and self.may_be_object(path)
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
@@ -777,12 +777,17 @@ class Metadata:
             with suppress(InvalidPath):
                 await self.load_children(path, wanted, recursive=descendants is Descendants.ALL, always=False)
 
-    def _may_be_object(self, path: str) -> bool:
+    def may_be_object(self, path: str) -> bool:
         """Return whether a path has no inode, and is in a bucket that has not been seen to lack it."""
         with suppress(InvalidPath), self._master.view() as context:
             is_unknown = not (lookup(context.tx, path).is_complete or self._was_lacking(context, path))
-            return is_unknown and self.revalidation.lists_pages(path)
+            return is_unknown and not paths.is_temporary(path) and self.revalidation.lists_pages(path)
         return False
+
+    async def load_parent(self, path: str) -> None:
+        """Load the directory that a new path needs, if only its bucket may know it. Raises StorageFailed."""
+        if path != paths.ROOT and self.may_be_object(paths.parent(path)):
+            await self.bring_back(paths.parent(path))
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.

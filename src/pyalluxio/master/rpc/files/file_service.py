@@ -108,6 +108,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
                 if not get_status.exists(context, path):
                     wanted = replace(wanted, loading=Loading.NEVER)
         await self._metadata.access(path, wanted, Descendants.ONE, lists=False)
+        if not request.options.recursive:
+            await self._metadata.load_parent(path)
 
     # --- creating --------------------------------------------------------------------------------------------------
 

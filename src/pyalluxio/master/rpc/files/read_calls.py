@@ -223,7 +223,8 @@ class ReadCalls:
 
     def check_access(self, request: Any, call: Call) -> Any:
         path, bits = paths.parse(request.path), bits_of(request.options.bits)
-        if self._metadata.first_reads.uncommitted(path) or self._metadata.may_be_forgotten(path):
+        metadata = self._metadata
+        if metadata.first_reads.uncommitted(path) or metadata.may_be_forgotten(path) or metadata.may_be_object(path):
             return self._access_once_committed(path, bits, call)
         return self._checked_access(path, bits, call)
 
