@@ -196,7 +196,8 @@ class SharingClient(Client):
         folder, recursive = self._folder(), self.rng.random() < 0.5
         with self._asking(f"lists {folder}, recursive: {recursive}") as began_s:
             try:
-                statuses = await self.fs.list_status(f"/{folder}", recursive=recursive)
+                with_ids = int(began_s * 1000) % 4 == 0
+                statuses = await self.fs.list_status(f"/{folder}", recursive=recursive, with_ids=with_ids)
             except NotFound:
                 statuses, recursive = [], True
         lengths = {each.path[1:]: each.length if each.is_completed else -1 for each in statuses}

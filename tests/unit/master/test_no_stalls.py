@@ -93,6 +93,10 @@ class Tree:
     async def list(self, **options: Any) -> None:
         assert len(await self.cluster.infos(TOP, user=USER, recursive=True, **options)) == self.path_count
 
+    async def list_from_pages(self) -> None:
+        await self.list(withoutIds=True)
+        await self.list()
+
     async def list_in_outage(self) -> None:
         self.bucket.is_away = True
         await self.list(load=messages.ALWAYS, interval_ms=-1)
@@ -178,6 +182,7 @@ KEEPING: dict[str, Work] = {
     "job copy": lambda tree: tree.job(JobKind.COPY, destination="/copy"),
 }
 ENDING: dict[str, Work] = {
+    "ls of names, then of ids": lambda tree: tree.list_from_pages(),
     "job move": lambda tree: tree.job(JobKind.MOVE, destination="/mount/moved"),
     "mv": lambda tree: tree.cluster.rename(TOP, "/mount/longer", persist=True),
     "mv over it": lambda tree: tree.replace(persist=False),

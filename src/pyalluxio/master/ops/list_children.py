@@ -24,6 +24,7 @@ from pyalluxio.master.ops.key_order_walk import children_after
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children
+from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.master.state.tx import EDGES, INODES
 from pyalluxio.ufs.key_order import END, LAST, before_by_name, just_before
 
@@ -43,9 +44,15 @@ class Folder(Struct, frozen=True):
 
     inode: Inode
     path: str
+    mount: MountInfo
 
-    def below(self, child: Inode) -> Folder:
-        return Folder(child, paths.join(self.path, child.name))
+    @staticmethod
+    def at(context: ReadContext, inode: Inode, path: str) -> Folder:
+        return Folder(inode, path, context.mounts.mount_of(path))
+
+    def below(self, context: ReadContext, child: Inode) -> Folder:
+        path = paths.join(self.path, child.name)
+        return Folder(child, path, context.mounts.mounts.get(path, self.mount))
 
 
 class Stretch(Struct, frozen=True):
@@ -83,7 +90,7 @@ class Children:
     def directory(self, context: ReadContext, folder: Folder, name: str) -> Folder | None:
         """Return the subdirectory in which a listing continues."""
         inode = _child(context, folder, name) or self.assumed(context, folder, name)
-        return folder.below(inode) if inode is not None and inode.is_directory else None
+        return folder.below(context, inode) if inode is not None and inode.is_directory else None
 
     def by_key(
         self, context: ReadContext, folder: Folder, after: str, prefix: str = ""

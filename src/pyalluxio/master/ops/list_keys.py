@@ -51,7 +51,7 @@ def page(context: ReadContext, request: KeysRequest, source: Children) -> KeyPag
 
     Raises:  AccessDenied; FileDoesNotExist: the path is not a directory; InvalidPath.
     """
-    top = Folder(_directory(context, request.path), request.path)
+    top = Folder.at(context, _directory(context, request.path), request.path)
     found, budget = KeyPage(next=request.after), StepBudget(EXAMINED_MAX)
     try:
         stack = _stack_after(context, request, top, source)
@@ -59,15 +59,19 @@ def page(context: ReadContext, request: KeysRequest, source: Children) -> KeyPag
             above, folder, rest = stack[-1]
             if (following := next(rest, None)) is None:
                 stack.pop()
+                budget.charge(above)
+                if stack and budget.is_spent and above + LAST > (found.next or ""):
+                    found.next = above + LAST
+                    return found
                 continue
-            if budget.is_spent or len(found.entries) >= request.count_max:
+            if (budget.is_spent and found.next != request.after) or len(found.entries) >= request.count_max:
                 return found
             at, inode = above + following[0], following[1]
             budget.charge(at)
             if inode is None or (inode.name.endswith(".tmp") and paths.is_temporary(inode.name)):
                 at += LAST if at.endswith("/") else ""
             elif inode.is_directory:
-                below, is_entered = folder.below(inode), request.recursive and _may_list(context, inode)
+                below, is_entered = folder.below(context, inode), request.recursive and _may_list(context, inode)
                 found.entries.append((at, source.counted(context, below, budget, is_entered=is_entered)))
                 if is_entered:
                     stack.append((at, below, source.by_key(context, below, "")))

@@ -147,7 +147,7 @@ def partial(
             return PartialList([of_file], False, 1)
         if request.recursive:
             return PartialList(infos, step.cursor is not None, -1)
-        top = Folder(inode_of(context.tx, started[0].directory_id), request.path)
+        top = Folder.at(context, inode_of(context.tx, started[0].directory_id), request.path)
         try:
             count = source.counted(context, top, StepBudget(PAGE_INFOS), is_entered=is_first).child_count
             return PartialList(infos, step.cursor is not None, count)
@@ -214,17 +214,19 @@ def _walk(
                     found.is_full = True
                     return False
                 if child.is_directory and request.recursive and checks.may(context, child, bits):
-                    below = frame.folder.below(child)
+                    below = frame.folder.below(context, child)
                 if is_listed and child.is_directory:
-                    child = source.counted(context, frame.folder.below(child), budget, is_entered=below is not None)
+                    child = source.counted(
+                        context, frame.folder.below(context, child), budget, is_entered=below is not None
+                    )
                 if is_listed:
                     found.infos.append(info_of(context, child, path, exclude_mount_info=request.exclude_mount_info))
             frame.after = name
             if below is not None:
                 enter(below, path, "")
                 return True
-        stack.pop()
-        return True
+        budget.charge(stack.pop().path)
+        return not budget.is_spent
 
     try:
         for folder, frame in _folders(context, source, cursor):
@@ -248,7 +250,11 @@ def _folders(context: ReadContext, source: Children, cursor: Cursor) -> Iterator
         inode = None if frame.directory_id == STAND_IN_ID else context.tx.get(INODES, frame.directory_id)
         if inode is not None:
             is_child = folder is not None and inode.parent_id == folder.inode.id
-            folder = folder.below(inode) if folder and is_child else Folder(inode, path_of(context.tx, inode))
+            folder = (
+                folder.below(context, inode)
+                if folder and is_child
+                else Folder.at(context, inode, path_of(context.tx, inode))
+            )
         else:
             folder = None if folder is None else source.directory(context, folder, paths.name(frame.path))
             if folder is None or not checks.may(context, folder.inode, _to_enter(context)):

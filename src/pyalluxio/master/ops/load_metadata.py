@@ -289,10 +289,10 @@ def _acl_of_directory(
 class StandIns:
     """Makes what `add` would make of the objects in one directory, without ids and blocks; nothing is stored."""
 
-    def __init__(self, context: ReadContext, parent: Inode, path: str, listed_ms: int) -> None:
+    def __init__(self, context: ReadContext, parent: Inode, mount: MountInfo, listed_ms: int) -> None:
         self._context = context
         self._parent = parent
-        self._mount = context.mounts.mount_of(path)
+        self._mount = mount
         self._listed_ms = listed_ms
         self._file_acl: acls.Acl | None = None  # the same for all objects
 

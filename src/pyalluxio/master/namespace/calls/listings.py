@@ -37,6 +37,7 @@ from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
+from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.interface import PAGE_ENTRIES
 from pyalluxio.ufs.key_order import END, just_before
@@ -46,6 +47,7 @@ from pyalluxio.ufs.objects.object_store import ObjectUfs
 COUNTED_PAGES = 10
 OWN_PAGES_MAX = 32
 ATTEMPTS_MAX = 5  # for the same page
+_HIDING_DEPTH_MAX = 16  # of objects that hide the directory in which a listing resumes; each test walks the path
 _COUNTED_PER_PATH = 20  # names that take as long to count as one takes to list
 
 
@@ -57,6 +59,7 @@ class _Tree(Struct):
     only_new   known paths are not compared, since their answers never expire
     is_forced  the caller wants the storage to be asked nevertheless
     oldest_s   pages must be younger; decided where the reader begins
+    is_synced  a sync interval has just compared all of it
     directory  the status of any directory in a bucket, once it was needed
     """
 
@@ -68,6 +71,7 @@ class _Tree(Struct):
     only_new: bool
     is_forced: bool
     oldest_s: float | None = None
+    is_synced: bool = False
     has_failed: bool = False
     directory: FoundStatus | None = None
 
@@ -116,17 +120,15 @@ class Listing(Children):
         """
         metadata, path, wanted = self._metadata, self._path, self.wanted
         with self._master.view() as context:
-            tree = self._tree_of(context, path)
+            tree = self._tree_of(context, path, context.mounts.mount_of(path))
         if wanted.loading is Loading.NEVER:
             await metadata.first_reads.until_committed(path)
         if is_whole and tree.ages.is_interval and not tree.only_new:
-            await metadata.access(path, wanted, Descendants.NONE if tree.has_pages else self._descendants)
+            was_synced = await metadata.access(path, wanted, Descendants.NONE if tree.has_pages else self._descendants)
             if not tree.has_pages:
-                tree.only_new, tree.is_forced = True, tree.is_forced and not self._was_listed(tree)
-        await self._look_up(tree)
-
-    def _was_listed(self, tree: _Tree) -> bool:
-        return self._times.confirmed_upto(tree.path, tree.top, "", self._began_s, recursive=self._recursive) == END
+                tree.only_new, tree.is_synced = True, was_synced
+        if not tree.is_synced:
+            await self._look_up(tree)
 
     async def _look_up(self, tree: _Tree) -> None:
         """Make the status of a listed path young enough, unless it is a directory: its listing confirms that."""
@@ -143,8 +145,7 @@ class Listing(Children):
         if is_missing and wanted.loading is not Loading.NEVER:
             await metadata.load_missing(path, wanted, even_if_absent=wanted.loading is Loading.ALWAYS)
 
-    def _tree_of(self, context: ReadContext, directory: str) -> _Tree:
-        mount = context.mounts.mount_of(directory)
+    def _tree_of(self, context: ReadContext, directory: str, mount: MountInfo) -> _Tree:
         # Outside the listed path is a directory that was renamed while it was being read.
         path = max(self._path, mount.path, key=len) if paths.has_prefix(directory, self._path) else directory
         tree = self._trees.get(path)
@@ -162,7 +163,7 @@ class Listing(Children):
     # --- what the walks read ---------------------------------------------------------------------------------------
 
     def stretch(self, context: ReadContext, folder: Folder, after: str) -> Stretch:
-        tree = self._tree_of(context, folder.path)
+        tree = self._tree_of(context, folder.path, folder.mount)
         # The content of a child says nothing about its siblings.
         behind = after + END if self._recursive and after.endswith("/") else after
         segment = self._segment(context, tree, folder, behind, loads=self._with_ids)
@@ -173,7 +174,7 @@ class Listing(Children):
         page = segment.span.page
         if page is None:
             return Stretch(segment.upto)
-        stand_ins = load_metadata.StandIns(context, folder.inode, folder.path, page.listed_ms)
+        stand_ins = load_metadata.StandIns(context, folder.inode, folder.mount, page.listed_ms)
 
         def stand_in(position: str) -> Inode | None:
             status = self._times.shown(segment, folder.path, tree.top, position)
@@ -184,7 +185,7 @@ class Listing(Children):
         return Stretch(segment.upto, segment.children(after), stand_in)
 
     def look_ahead(self, context: ReadContext, folder: Folder, after: str, position: str) -> None:
-        tree = self._tree_of(context, folder.path)
+        tree = self._tree_of(context, folder.path, folder.mount)
         if self._known(context, tree, folder, just_before(position)) is None:
             self._read_ahead(context, tree, folder, after, position, COUNTED_PAGES if self._recursive else 1)
 
@@ -199,24 +200,26 @@ class Listing(Children):
             after = segment.end if self._recursive else segment.upto
 
     def assumed(self, context: ReadContext, folder: Folder, name: str) -> Inode | None:
-        tree = self._tree_of(context, folder.path)
+        tree = self._tree_of(context, folder.path, folder.mount)
         if not tree.has_pages:
             self._at(context, folder, f"{name}/")  # loads it if it exists
             return None
         if self._is_complete(tree, folder) or sync_tree.is_reserved(name) or load_metadata.problem_of_name(name):
             return None
-        listed = self._times.entry(paths.join(folder.path, name), tree.top)
+        is_shallow = folder.path.count("/") < _HIDING_DEPTH_MAX
+        listed = self._times.entry(paths.join(folder.path, name), tree.top) if is_shallow else None
         if listed is not None and listed.status is not None and not listed.status.is_directory:
             return None
         if tree.directory is None:
             raise Unlisted(partial(self._describe_directories, tree))
-        stand_ins = load_metadata.StandIns(context, folder.inode, folder.path, context.now_ms)
+        stand_ins = load_metadata.StandIns(context, folder.inode, folder.mount, context.now_ms)
         return stand_ins.of(replace(tree.directory, name=name))
 
     def counted(self, context: ReadContext, folder: Folder, budget: StepBudget, *, is_entered: bool) -> Inode:
         if not is_entered:
             return counted(self._times, context, folder, budget)
-        tree = self._tree_of(context, folder.path)
+        tree = self._tree_of(context, folder.path, folder.mount)
+        budget.charge(folder.path)  # finding its pages walks its path
         self._read_ahead(context, tree, folder, "", END, COUNTED_PAGES if self._counts else 1)
         inode = counted(self._times, context, folder, budget)
         if inode.child_count or not tree.has_pages:
@@ -231,7 +234,7 @@ class Listing(Children):
         if not tree.only_new:
             return False
         is_loaded = folder.inode.direct_children_loaded and not tree.is_forced
-        return is_loaded or self.wanted.loading is Loading.NEVER or folder.path in self._loaded
+        return is_loaded or tree.is_synced or self.wanted.loading is Loading.NEVER or folder.path in self._loaded
 
     def _segment(self, context: ReadContext, tree: _Tree, folder: Folder, after: str, *, loads: bool) -> Segment | None:
         """Return the page behind a position in a folder; None if the namespace alone answers. Raises Unlisted."""
@@ -319,7 +322,7 @@ def counted(times: SyncTimes, context: ReadContext, folder: Folder, budget: Step
     inode, path = folder.inode, folder.path
     if inode.direct_children_loaded or not times.page_bytes or inode.child_count >= COUNTED_PAGES * PAGE_ENTRIES:
         return inode
-    top, after = context.mounts.mount_of(path).path, ""
+    top, after = folder.mount.path, ""
     names: set[str] = set()
     for _ in range(COUNTED_PAGES):
         if after == END or (segment := times.segment(path, top, after, NEVER_S, is_compared=False)) is None:

@@ -160,7 +160,7 @@ class ReadCalls:
 
     def _counted_info(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
         if inode.is_directory:
-            inode = listings.counted(self._metadata.times, context, Folder(inode, path), StepBudget(1))
+            inode = listings.counted(self._metadata.times, context, Folder.at(context, inode, path), StepBudget(1))
         return make(context, inode, path, **options)
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
