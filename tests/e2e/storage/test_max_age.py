@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -80,6 +81,27 @@ def test_a_file_that_has_just_appeared_can_be_opened(
                 fs.ls("/b/opened")
                 s3.put(bucket, key, b"new")
                 assert finds(key), key
+
+
+@mounted.needs_fuse
+def test_listings_of_names_load_no_files(cluster: Cluster, s3: S3Server, bucket: str, tmp_path: Path) -> None:
+    """A look at a huge folder would fill the masters' disks."""
+    names = ["a1", "a2", "b"]
+    for name in names:
+        s3.put(bucket, f"names/{name}", b"123")
+    listed = [f"/b/names/{name}" for name in names]
+    fs = fsspec.filesystem("alluxio", target=cluster.address, skip_instance_cache=True)
+    assert fs.ls("/b/names", detail=False) == fs.find("/b/names") == listed
+    assert (fs.glob("/b/names/a*"), fs.du("/b/names"), next(fs.walk("/b/names"))[2]) == (listed[:2], 9, names)
+    printed = cluster.alluxio("fs", "ls", "/b/names").stdout
+    with mounted.host(tmp_path, cluster.client) as host, cluster.file_system() as files:
+        folder = host.mount().here / "b/names"
+        numbers = {entry.name: entry.inode() for entry in os.scandir(folder) if entry.is_file()}
+        assert files.glob("/b/names/a*") == listed[:2]
+        assert files.list_status("/b/names", load_metadata_type="NEVER") == []
+        assert numbers == {name: (folder / name).stat().st_ino for name in names}
+    assert len({details["file_id"] for details in fs.ls("/b/names")}) == len(printed.splitlines()) == 3
+    assert cluster.alluxio("fs", "ls", "/b/names").stdout == printed
 
 
 @pytest.mark.full

@@ -300,13 +300,12 @@ def conflicting_file_dropped() -> list[Change]:
 @mutant(TOO_OLD, run=SharedCluster)
 def later_pages_never_expire() -> list[Change]:
     """A listing that begins after a key is answered from the namespace, however old that is."""
-    real = Revalidation.ensure_page
+    real = Revalidation.listing_since_s
 
-    async def ensure_page(self: Revalidation, path: str, after: str, *arguments: Any, **options: Any) -> str:
-        known = self.known_upto(path, after, **options)
-        return known if after and known > after else await real(self, path, after, *arguments, **options)
+    def since_s(self: Revalidation, path: str, directory: Any, after: str, *arguments: Any, **options: Any) -> float:
+        return float("-inf") if after else real(self, path, directory, after, *arguments, **options)
 
-    return [(Revalidation, "ensure_page", ensure_page)]
+    return [(Revalidation, "listing_since_s", since_s)]
 
 
 @mutant(TOO_OLD, run=SharedCluster)

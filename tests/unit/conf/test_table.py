@@ -60,6 +60,7 @@ OWN_KEYS = {
     "alluxio.master.metastore.inode.budget",
     "alluxio.master.metastore.inode.grace.period",
     "alluxio.master.ufs.active.sync.requests.per.minute",
+    "alluxio.master.ufs.listing.cache.size",
     "alluxio.master.ufs.outage.wait",
     "alluxio.master.worker.allowed.hosts",
     "alluxio.network.tls.ca.path",
