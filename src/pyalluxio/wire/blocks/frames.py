@@ -64,7 +64,7 @@ def read_varint(data: bytes, at: int, bytes_max: int = VARINT_BYTES_MAX) -> tupl
 # --- block data ----------------------------------------------------------------------------------------------------
 
 
-def read_response(data: bytes, trailer: bytes = b"") -> bytes:
+def read_response(data: bytes | memoryview, trailer: bytes = b"") -> bytes:
     """Return a ReadResponse with `data`."""
     return b"".join((_header(_READ_CHUNK, len(data)), data, trailer))
 

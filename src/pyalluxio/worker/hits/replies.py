@@ -123,7 +123,8 @@ class Replies:
             if sent is not False:
                 return sent
             if flags & CACHED_ONLY and not self._cached.index.find(number):
-                return link.send(_MISS)
+                link.send(_MISS)
+                return None
         request = pb.ReadRequest.FromString(subject)
         request.block_id, request.offset, request.length = number, offset, length
         return self._answer_block(link, flags, request)
@@ -132,7 +133,8 @@ class Replies:
         if length < 0:
             raise InvalidArgument(f"The request asks for {length} bytes of a file; a length is not negative.")
         if (file := self._leases.find(path, link.identity, flags)) is None:
-            return link.send(_MISS)
+            link.send(_MISS)
+            return None
         file_bytes, block_size = file.length, file.block_size
         status = b"" if stamp == file.stamp else file.status
         if begin < 0:
@@ -142,14 +144,16 @@ class Replies:
             marks = HAS_RANGE | frames.HAS_REPLICAS if file.has_replicas else HAS_RANGE
             about = marks, status if file.has_replicas or flags & frames.WITH_STATUS else b"", file_bytes, file.stamp
             if begin >= end:
-                return link.send(frames.head(marks | LAST, 0, 0, (), *about[1:]))
+                link.send(frames.head(marks | LAST, 0, 0, (), *about[1:]))
+                return None
             index = begin // block_size
             if end - (start := index * block_size) <= block_size and index < len(file.block_ids):
                 block_id, block_bytes = file.block_ids[index], min(block_size, file_bytes - start)
                 read = block_id, block_bytes, begin - start, end - start, not flags & frames.NO_CACHE
                 if end - begin <= DATA_BYTES_MAX and (sent := self._send_at_once(link, *read, about)) is not False:
                     return sent
-        return link.send(frames.head(LAST, 0, 0, (), status, file_bytes, file.stamp))
+        link.send(frames.head(LAST, 0, 0, (), status, file_bytes, file.stamp))
+        return None
 
     def _send_at_once(
         self, link: ReadLink, block_id: int, block_bytes: int, begin: int, end: int, may_cache: bool, about: About
@@ -190,7 +194,8 @@ class Replies:
         block = await self._open(link.call, request, terms)
         try:
             if flags & CACHED_ONLY and (block is None or end > block.length_bytes):
-                return link.send(_MISS)
+                link.send(_MISS)
+                return None
             if block is not None and _suffices(block, request, terms) and not flags & CHECKED:
                 end = min(end, block.length_bytes)
                 if await self._send_frames(link, block, begin, end, terms.may_cache, request.grant):
@@ -407,8 +412,9 @@ async def _finish_frame(link: ReadLink, block: CachedBlock, position: int, end: 
         if block.is_warm(position, end):
             position = link.send_file(b"", block.descriptor, position, end)
         elif cold := await _from_disk(link, block, position, end):
-            return link.send(b"", cold[0])
-    return None
+            link.send(b"", cold[0])
+            return
+    return
 
 
 async def _from_disk(
