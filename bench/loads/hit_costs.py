@@ -25,6 +25,7 @@ from tests.support.waiting import wait_until
 from pyalluxio import FileSystem
 from pyalluxio.cli.bench.loads import MB
 from pyalluxio.cli.bench.trial import REMOTE_CLIENT
+from pyalluxio.master.state import features
 from pyalluxio.wire.auth.tls import SECURE
 
 from bench import interfaces, peers
@@ -36,6 +37,7 @@ from bench.site import START_TIMEOUT_S, TIMEOUT_S, Child, Missing, Site
 
 PASSES, WARM_UPS_MAX, CHUNK_BYTES = 3, 3, 8 * MB
 CALLS_WHEN_WARM_MAX = 0.02
+HEARTBEATS = ("Heartbeat", "GetPinnedFileIds", "SyncShares")  # ends of the names of calls that an idle cluster has, too
 SIDES = {"reader": ("reader", "mount"), "servers": ("worker", "endpoint"), "masters": ("master",)}
 
 
@@ -87,6 +89,8 @@ class Stage(Site):
         assert loaded.returncode == 0, loaded.stderr
         if variant.is_upgraded:
             self._upgrade()
+        raised = f"The feature level is now {features.HIGHEST}"
+        wait_until(lambda: raised in self.cluster.master.log_text(), START_TIMEOUT_S, "the feature level of leases")
         with self.cluster.file_system() as fs:
             if variant.is_renamed:
                 fs.rename(f"/{BUCKET}/old", f"/{BUCKET}/set")
@@ -109,6 +113,7 @@ class Stage(Site):
                 raise Missing(f"It needs the last release: {why}") from None
 
     def _upgrade(self) -> None:
+        self.cluster.master.properties["alluxio.master.feature.level.rise.delay"] = "0s"
         for server in self.cluster.processes:
             server.stop()
         for server in reversed(self.cluster.processes):
@@ -339,7 +344,8 @@ def one_pass(stage: Stage, access: Access, readers: Sequence[Child], kind: str) 
         return [reader.receive() for reader in readers]
 
     def calls() -> int:
-        return worker_processes.calls(stage.cluster.master).total() if "master" in access.pids else 0
+        by_rpc = worker_processes.calls(stage.cluster.master) if "master" in access.pids else {}
+        return sum(count for rpc, count in by_rpc.items() if not rpc.endswith(HEARTBEATS))
 
     before = calls()
     cost = cost_of(read, {**access.pids, "reader": [reader.pid for reader in readers]})
@@ -362,7 +368,7 @@ def against_nginx(tables: Tables) -> Iterator[Cell]:
 def hit_costs(site: Site, way: Way, load: str) -> Iterator[Cell]:
     """The CPU time of all processes for a cached read from another host; the median of three passes.
 
-    Files are opened by name, in a shuffled order. The calls to masters include the heartbeats during a pass.
+    Files are opened by name, in a shuffled order. The calls to masters include those for leases, but no heartbeats.
     """
     stage, variant = stage_of(site, load), VARIANTS[load]
     titles = {
