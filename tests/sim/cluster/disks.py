@@ -117,7 +117,7 @@ class Disks:
         return {
             **{
                 name: partial(self._on_descriptor, getattr(os, name))
-                for name in ("pread", "fstat", "fchmod", "ftruncate", "getxattr")
+                for name in ("pread", "lseek", "fstat", "fchmod", "ftruncate", "getxattr")
             },
             **{name: partial(self._change_name, getattr(os, name)) for name in ("unlink", "rename", "link")},
             "open": self._open,

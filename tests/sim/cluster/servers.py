@@ -16,6 +16,7 @@ from unittest.mock import NonCallableMock
 
 from grpc import aio
 
+from pyalluxio import system_calls
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.ids import Index
@@ -91,6 +92,9 @@ def replacements(cluster: Cluster) -> list[Change]:
         (disk_threads, "_Threads", SimThreads),
         (block_files, "file_system_type", cluster.disks.file_system_type),
         (block_index, "os", os),  # its descriptor is that of shared memory, and on no simulated disk
+        (system_calls, "open_unnoticed", lambda path, flags, _: cluster.disks.system_calls()["open"](path, flags)),
+        (system_calls, "is_in_page_cache", lambda *_: True),
+        (system_calls, "map_file", lambda *_: 0),
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
         (worker_process, "_open_blocks", remembering_blocks),
         (worker_process, "bind", lambda *_: _NoPages()),
