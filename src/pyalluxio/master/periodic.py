@@ -14,6 +14,7 @@ from pyalluxio.journal.entries import TtlAction
 from pyalluxio.master.blocks.block_master import BlockMaster
 from pyalluxio.master.blocks.workers import WorkerState
 from pyalluxio.master.namespace.calls import lost_versions
+from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import StorageFailed
 from pyalluxio.master.ops import block_records, lost_files, ttl_expire
@@ -113,6 +114,8 @@ class PeriodicChecks:
             if due.action is TtlAction.FREE:
                 await self._master.free(None, due.path, lambda context: ttl_expire.free_expired(context, due.inode_id))
             else:
+                if due.action is TtlAction.DELETE:
+                    await self._master.bring_back(due.path, Descendants.ALL)
                 await self._master.delete(
                     due.user, due.delete_request(), lambda context: ttl_expire.is_due(context, due)
                 )

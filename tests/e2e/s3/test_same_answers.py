@@ -22,7 +22,11 @@ from tests.support.storage.s3_server import KEY_ID
 pytestmark = pytest.mark.e2e
 
 MAX_AGE = "alluxio.underfs.metadata.max.age"
-FORGETFUL = {"alluxio.master.metastore.inode.budget": "1", "alluxio.master.metastore.inode.grace.period": "50ms"}
+FORGETFUL = {
+    "alluxio.master.metastore.inode.budget": "1",
+    "alluxio.master.metastore.inode.grace.period": "50ms",
+    "alluxio.master.worker.connect.wait.time": "0",
+}
 FOLDERS = ["", "a/", "a/b/", "a/b/c/", "a-b/", "log/", "é f/"]
 KEYS = [folder + name for folder in FOLDERS for name in ("0.json", "1.json", "b.x")]
 MARKERS = ["a/b/", "log/", "empty/"]

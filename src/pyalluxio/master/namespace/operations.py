@@ -140,7 +140,7 @@ class FileSystemMaster:
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
         self.choose_container: ChooseContainer | None = None
-        self.bring_back: Callable[[str], Awaitable[None]]  # loads a path if it was forgotten; `Metadata` sets it
+        self.bring_back: Callable[..., Awaitable[None]]  # `Metadata.bring_back`, which sets it
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
         self.current_names = CurrentNames(self.view, locks)
         self.under_storages = UnderStorages(

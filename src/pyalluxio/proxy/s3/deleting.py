@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound
+from pyalluxio.errors import AlluxioError, FailedPrecondition, NotFound, Unavailable
 from pyalluxio.proxy.refusal import Refusal
 from pyalluxio.proxy.s3 import attributes, conditions, documents, folders
 from pyalluxio.proxy.s3.attributes import FOLDER, IMPLIED, WRITTEN
@@ -88,6 +88,8 @@ async def _delete(request: Request, address: Address, only_etag: str | None) -> 
         return None
     except FailedPrecondition:
         now = await request.status(found.path)
+        if now is not None and now.file_id != found.file_id and now.stable_id == found.stable_id:
+            raise Unavailable(f"{found.path} was not deleted, since its id has expired; try again.") from None
         if now is None or now.file_id != found.file_id:
             return None  # replaced meanwhile: as if this request had come first
         if not now.is_directory:

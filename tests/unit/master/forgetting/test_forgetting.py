@@ -20,6 +20,7 @@ from pyalluxio.journal.entries import FeatureLevelEntry, ForgetEntry, LeaseEntry
 from pyalluxio.master.forgetting import forgetting, idle_ids
 from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 from pyalluxio.master.ops import object_attributes
+from pyalluxio.master.periodic import PeriodicChecks, PeriodicSettings
 from pyalluxio.master.state import apply, backup, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import descendants, inode, inode_at
@@ -244,6 +245,41 @@ async def test_reloaded_files_get_no_wider_permissions(age: str, periods_before:
         assert (await cluster.status("/private/x/f")).mode == 0o700
         assert not any([names_eve(await cluster.status(path)) for path in ALL])
         assert names_eve(await cluster.status("/d/new/f"))
+
+
+@with_each_age
+async def test_kept_page_does_not_undo_what_a_forgotten_inode_knew(age: str) -> None:
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket, age) as cluster:
+
+        async def keys() -> dict[str, int]:
+            options = {"keys": {"count": 100}, "options": {"loadMetadataType": messages.ONCE}}
+            reply = await cluster.call(
+                "list_status_partial", messages.ListStatusPartialPRequest(path="/d", options=options)
+            )
+            return dict(zip(reply.keys.positions, reply.keys.lengths, strict=True))
+
+        await cluster.set("/d", mode=0o777)
+        await wait(cluster)
+        assert list(await keys()) == ["a", "b", "e/"]
+        lengths = {name: bucket.store(f"d/{name}").length_bytes for name in ("a", "new")}
+        for name in lengths:
+            await cluster.status(f"/d/{name}", interval_ms=0)
+        assert await wait(cluster) == ["/d"]
+        assert {name: (await cluster.status(f"/d/{name}")).length for name in lengths} == lengths
+        assert await wait(cluster) == ["/d"]
+        assert (await keys()).items() >= lengths.items()
+
+
+async def test_expiry_of_a_folder_includes_its_forgotten_files() -> None:
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket) as cluster:
+        await wait(cluster)
+        await cluster.set("/d", commonOptions={"ttl": 1000, "ttlAction": "DELETE"})
+        assert await wait(cluster) == ["/d"]
+        master = cluster.master
+        await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
+        assert not bucket.objects.keys() & set(KEYS)
 
 
 async def test_id_lasts_the_grace_period_also_over_a_fail_over() -> None:

@@ -21,7 +21,6 @@ from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
-from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.attributes import OF_OBJECT
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -69,7 +68,7 @@ class AttributeCalls:
 
     def _further_reach(self, request: SetAttributeRequest) -> Descendants:
         """Return how far below a folder its change matters to forgotten paths, even if it is not recursive."""
-        if request.replicates or (request.ttl_ms != NO_TTL and request.ttl_action is TtlAction.DELETE):
+        if request.replicates:
             return Descendants.ALL
         if request.owner and self._master.settings.is_secure:  # the owner decides which files get the default ACL
             with self._master.view() as context:
