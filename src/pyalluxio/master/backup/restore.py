@@ -8,6 +8,7 @@ Rule 1: only an empty journal is filled. One that contains anything else stays a
 Rule 2: the whole backup is read once, checksum included, before the first entry is journaled.
 Rule 3: the entries go through the log like any change, so all members get them. Until the last batch the root directory
         is marked. A master that leads in the meantime serves no clients, and starts over with an empty tree.
+Rule 4: a restore lasts at least as long as a lease, since a backup does not name the workers that hold one.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ from pyalluxio.master.state.tx import (
 )
 from pyalluxio.ufs.local.names import local_path
 from pyalluxio.ufs.registry import open as open_ufs
+from pyalluxio.wire.leases import LEASE_S
 
 log = logging.getLogger(__name__)
 
@@ -132,6 +134,7 @@ class Restore:
     # --- writing ---------------------------------------------------------------------------------------------------
 
     async def _apply(self, file: BinaryIO, source: str, summary: Summary) -> None:
+        leases_end_s = time.monotonic() + LEASE_S
         await self._pipeline.submit(_begin)
         done = skipped = 0
         last: list[e.Entry] = []
@@ -153,6 +156,7 @@ class Restore:
             raise DataLoss(f"{source} changed while it was read: {summary.entry_count} entries became {done}.")
         if skipped:
             log.warning("%d entries of the backup are about catalogs of Hive, which are not served.", skipped)
+        await asyncio.sleep(leases_end_s - time.monotonic())
         await self._pipeline.submit(lambda open_batch: _end(open_batch, last))
 
 

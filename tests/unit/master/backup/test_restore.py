@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeEntry,
     UpdateUfsModeEntry,
 )
+from pyalluxio.master.backup import restore
 from pyalluxio.master.backup.restore import SOURCE
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.apply import apply
@@ -86,6 +88,19 @@ def test_a_change_that_was_under_way_is_no_part_of_a_backup(namespace: Namespace
 
 
 # --- restoring -----------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture(autouse=True)
+def _no_leases(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(restore, "LEASE_S", 0)
+
+
+async def test_a_restore_outlasts_the_old_leases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Workers would answer for files of the discarded namespace while the restored one is served."""
+    monkeypatch.setattr(restore, "LEASE_S", 0.6)
+    disk, began_s = Disk(**{SOURCE: str(backup_of(Namespace(), tmp_path / "b.gz"))}), time.monotonic()
+    async with disk.master():
+        assert time.monotonic() > began_s + 0.5
 
 
 def written(path: Path, entries: Iterable[Entry]) -> Path:
