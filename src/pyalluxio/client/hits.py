@@ -6,7 +6,8 @@ Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is as
         which saves the second round trip, and spreads its readers over its replicas.
 Rule 2: nothing here fails. After a miss, an error or a late reply, the caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
-        background, so that readers of cached files do not notice a fail-over.
+        background, so that readers of cached files do not notice a fail-over. Only a new link waits briefly for that
+        list: after a long rest, a worker of another cluster may have the address, and files with the same paths.
 Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
         the blocks on its host itself.
 """
@@ -315,6 +316,10 @@ class Hits:
             if self._failed[address] <= context.clock():
                 self._failed[address] = math.inf
                 self._start(self._try_again(route))
+            return None
+        if self._listed_until_s == math.inf and self._tasks:
+            await asyncio.wait(self._tasks, timeout=FIRST_LIST_WAIT_S)
+        if all(worker.address != address for worker in context.workers_known):
             return None
         with suppress(AlluxioError, TimeoutError):
             async with asyncio.timeout(TIMEOUT_S):

@@ -99,6 +99,19 @@ def test_a_hit_stays_in_its_thread(fs, read, requests, calls_max, monkeypatch):
     assert calls <= calls_max
 
 
+def test_a_worker_of_an_old_list_is_not_asked(fs, tmp_path, monkeypatch):
+    """Addresses are reused, so a program that has rested would get the file of another cluster."""
+    monkeypatch.setattr("pyalluxio.client.hits.FIRST_LIST_WAIT_S", 30)
+    with cluster.running(tmp_path) as other, other.file_system(**REMOTE) as rested:
+        rested.write_bytes(SMALL, b"its own", recursive=True, write_type="MUST_CACHE")
+        context = rested._core.context
+        rested._run(context.hits.follow_workers())
+        context.workers_known = fs._core.context.workers_known
+        context._workers_known_at_s = context.hits._listed_until_s = context.clock() - 86_400
+        leased(fs)
+        assert rested.read_bytes(SMALL) == b"its own"
+
+
 def test_a_hot_file_is_asked_for_where_its_ranges_are(tmp_path):
     """Most ranges of a large file are not at the worker of its path, and would take a second round trip."""
     content, in_turns = FILES[LARGE][: 2 * MB], "alluxio.client.block.policy.RoundRobinPolicy"
