@@ -477,7 +477,13 @@ class Master:
         ]
         if tasks:
             log.info("%d changes that an earlier leader began are to be completed.", len(tasks))
-            await asyncio.wait(tasks, timeout=COMPLETE_WAIT_S)
+            # Workers call only a leader that serves, so a change that waits for a recall cannot end before that.
+            ends = [asyncio.create_task(each) for each in (asyncio.wait(tasks), self.recalls.has_waited.wait())]
+            try:
+                await asyncio.wait(ends, timeout=COMPLETE_WAIT_S, return_when=asyncio.FIRST_COMPLETED)
+            finally:
+                for end in ends:
+                    end.cancel()
 
     async def state_replaced(self) -> None:
         """Drop everything derived from the previous state: the store now holds another one, from a snapshot.

@@ -28,6 +28,7 @@ class Holder:
         master = cluster.master
         self.id = worker_id
         self.is_cut_off = False
+        self.loses_statuses = False  # the replies that have some
         self.table = table.LeaseTable()
         self._service = LeaseService(
             master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
@@ -40,7 +41,7 @@ class Holder:
         await asyncio.sleep(0)
         if not self.is_cut_off:
             reply = await getattr(self._service, rpc.snake_name)(request, Call(Identity(OWNER, OWNER)))
-        if self.is_cut_off:
+        if self.is_cut_off or (self.loses_statuses and getattr(reply, "statuses", ())):
             raise Unavailable("The worker is cut off.")
         return reply
 

@@ -74,13 +74,15 @@ class PathOwners:
         self._spare_count = 0
         self._unsorted: list[int] = []  # unused containers from before the last change of workers
 
-    def update(self, members: Sequence[Member]) -> None:
-        if members != self._members:
+    def update(self, members: Sequence[Member]) -> bool:
+        """Return whether the workers have changed."""
+        if have_changed := members != self._members:
             self._members, self._by_slot = members, {}
             self._of_blocks, self._of_paths = Ring(members), Ring([each for each in members if each.holds_leases])
             for containers in self._spare.values():
                 self._unsorted += containers
             self._spare, self._spare_count = {}, 0
+        return have_changed
 
     def of(self, path: str) -> int:
         """Return the id of a path's worker; 0 if none holds leases."""

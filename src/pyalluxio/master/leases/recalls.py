@@ -46,6 +46,7 @@ class Recalls:
         self.counts = LeaseCounts()
         self.first_sequence = 0
         self.is_stopping = False
+        self.has_waited = asyncio.Event()  # for a holder, in this leadership
         self._waits: dict[asyncio.Future[None], list[Recall]] = {}
         self._renewals: dict[int, asyncio.Future[None]] = {}  # that are held back, by holder
         self._sent_number = 0
@@ -57,6 +58,7 @@ class Recalls:
             self.ledger = Ledger(new_number(), (key for key, _ in tx.scan(LEASES)), self._now_s())
             self.first_sequence = self.sequence()
         self._sent_number = 0
+        self.has_waited.clear()
 
     def step_down(self, reason: Exception) -> None:
         """End the leadership, and all waits with `reason`."""
@@ -143,6 +145,7 @@ class Recalls:
             return None
         wait: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waits[wait] = pending
+        self.has_waited.set()
         self._check_later()
         return wait
 

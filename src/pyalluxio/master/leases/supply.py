@@ -2,7 +2,7 @@
 
 A path is queued for a worker when that has missed it, and for the path's own worker when a walk of a wanted tree passes
 it, or its blocks or times have changed. One walk serves all workers. Everything here may be lost or late, which only
-sends readers to the leader: `Ledger.hand_out` decides when the reply is made.
+sends readers to the leader: `Ledger.hand_out` decides when the reply is made, and `Outbox.serial` reveals a loss.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.leases.demand import MISSES_MIN, Demand
 from pyalluxio.master.leases.ledger import PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
-from pyalluxio.master.leases.recalls import Recalls
+from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.statuses import is_leasable
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.sync_times import Span
@@ -57,10 +57,12 @@ LEASES_PER_COMMIT = 256
 class Outbox(Struct):
     """What waits for a worker's next renewal.
 
-    trees  those that have to be journaled before it gets the `paths`
+    trees   those that have to be journaled before it gets the `paths`
+    serial  of the last reply. Skipping a number tells the worker that it may have missed a changed status
     """
 
     holder: int
+    serial: int = field(default_factory=new_number)
     paths: dict[str, None] = field(default_factory=dict)
     trees: set[str] = field(default_factory=set)
     listings: deque[tuple[str, Span, bool]] = field(default_factory=lambda: deque(maxlen=QUEUED_MAX))
@@ -90,7 +92,7 @@ class Supply:
         self._recalls = recalls
         self._now_s = master.clock.monotonic_s
         self._loading: list[str] = []
-        self._is_collecting = self._are_changes_due = False
+        self._is_collecting = self._are_changes_due = self._has_dropped = False
         self.reset()
 
     def reset(self) -> None:
@@ -147,11 +149,19 @@ class Supply:
         if not self._is_collecting:
             self._is_collecting = True
             asyncio.get_running_loop().call_later(COLLECT_S, self._end_collecting)
+        self._has_dropped |= len(self._changed) >= CHANGED_MAX
         return len(self._changed) < CHANGED_MAX
 
     def _end_collecting(self) -> None:
         self._is_collecting, self._are_changes_due = False, True
+        if self._has_dropped:
+            self._report_loss()
         self.resume()
+
+    def _report_loss(self) -> None:
+        self._has_dropped = False
+        for outbox in self.outboxes.values():
+            outbox.serial += 1
 
     def listed(self, folder: str, span: Span, recursive: bool) -> None:
         """Pass a listing on. Its differences were recalled, so it confirms whatever the holders have in its span."""
@@ -182,7 +192,10 @@ class Supply:
     def offer(self, worker_id: int, path: str) -> None:
         """Queue a path for a worker, if it is in a wanted tree."""
         outbox, tree = self.outboxes.get(worker_id), self.demand.tree_of(path)
-        if outbox is None or tree is None or len(outbox.paths) >= QUEUED_MAX:
+        if outbox is None or tree is None:
+            return
+        if len(outbox.paths) >= QUEUED_MAX:
+            outbox.serial += 1
             return
         outbox.paths[path] = None
         if tree not in self._recalls.ledger.trees.get(outbox.holder, ()):
@@ -221,12 +234,11 @@ class Supply:
         """Follow the list of workers, and end the leases of silent holders and of unused trees."""
         ledger, self._are_owners_old = self._recalls.ledger, False
         live = self._registry.in_state(WorkerState.LIVE) if self.is_enabled else []
-        self.owners.update(
-            [
-                Member(one.id, one.address.host, one.address.rpc_port, one.capacity_bytes, one.holds_leases)
-                for one in live
-            ]
-        )
+        members = [
+            Member(one.id, one.address.host, one.address.rpc_port, one.capacity_bytes, one.holds_leases) for one in live
+        ]
+        if self.owners.update(members):
+            self._report_loss()  # the former worker of a path no longer gets its changes
         self._recalls.end_overdue()
         self.outboxes = {key: outbox for key, outbox in self.outboxes.items() if outbox.holder in ledger.holders}
         for top in self._loading:

@@ -45,20 +45,22 @@ class ReportResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
     PERMITS_FIELD_NUMBER: _ClassVar[int]
     GRANTKEY_FIELD_NUMBER: _ClassVar[int]
     GRANTEXPIRESMS_FIELD_NUMBER: _ClassVar[int]
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
     permits: _containers.RepeatedCompositeFieldContainer[Permit]
     grantKey: bytes
     grantExpiresMs: int
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ...) -> None: ...
+    serial: int
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence")

@@ -55,12 +55,17 @@ class Shared(NamedTuple):
 
 
 class Head(Struct, array_like=True, gc=False):
-    """hidden  prefixes of recalled paths that are not all deleted yet"""
+    """The lease.
+
+    hidden      prefixes of recalled paths that are not all deleted yet
+    loss_count  how often changes that need no recall, such as the time of a folder, may have been missed
+    """
 
     until_s: float = -math.inf
     hidden: tuple[bytes, ...] = ()
     grant_key: bytes = b""
     grant_expires_ms: int = 0
+    loss_count: int = 0
 
 
 class Leased(Struct, array_like=True, gc=False):
@@ -69,6 +74,7 @@ class Leased(Struct, array_like=True, gc=False):
     has_replicas  several workers have one of its blocks
     stamp         a hash of `status`; never 0
     status        a serialized FileInfo, for this caller
+    loss_count    that of the `Head` when it came
     """
 
     file_id: int
@@ -81,6 +87,7 @@ class Leased(Struct, array_like=True, gc=False):
     status: bytes
     is_folder: bool = False
     mount_id: int = 0
+    loss_count: int = 0
     fresh_s: float = -math.inf
     age_s: float = 0.0
     access_due_s: float = math.inf
@@ -139,7 +146,10 @@ class LeaseTable:
                 self._note_miss("missed", path)
                 return None
             leased = decode_leased(record)
-            if now_s >= head.until_s or now_s >= leased.fresh_s:
+            is_doubtful = leased.loss_count != head.loss_count and (
+                leased.is_folder or (leased.lacks_attributes and flags & WITH_ATTRIBUTES)
+            )
+            if now_s >= head.until_s or now_s >= leased.fresh_s or is_doubtful:
                 self._note_miss("expired", path)
                 return None
             if leased.acls and not self._has_permit(tx, identity, leased.acls, now_s):

@@ -49,6 +49,7 @@ class TableWriter:
         self._listings: deque[_Sweep] = deque(maxlen=LISTINGS_MAX)
         self._transient: OrderedDict[bytes, None] = OrderedDict()
         self._has_warned = False
+        self._serial = 0
         self.clear()
 
     @property
@@ -75,13 +76,14 @@ class TableWriter:
         """Apply a RenewResponse in one transaction."""
         self._environment.reader_check()  # a process that was killed in a lookup would keep old pages in use
         has_room = not reply.statuses or self._has_room()
+        loss_count, self._serial = self._head.loss_count + (reply.serial != self._serial + 1), reply.serial
         with self._environment.begin(write=True) as tx:
             for status in reply.statuses:
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
                     continue
                 old = tx.get(key)
                 if status.info and (has_room or old):
-                    leased = _leased(status, asked_s)
+                    leased = _leased(status, asked_s, loss_count)
                     if old and status.ageS:  # it was not recalled, and a new leader does not know how fresh it is
                         leased.fresh_s = max(leased.fresh_s, decode_leased(old).fresh_s)
                     self._put(tx, key, msgpack.encode(leased), is_transient=not status.ageS)
@@ -99,7 +101,7 @@ class TableWriter:
                 self._listings.append(
                     _Sweep(prefix, start, each.isRecursive, upto, each.mountId, asked_s + each.askedS)
                 )
-            self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs)
+            self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs, loss_count)
             self._step(tx)
 
     def step(self) -> None:
@@ -175,7 +177,7 @@ def _confirm(tx: Any, key: bytes, listing: _Sweep) -> None:
         tx.put(key, msgpack.encode(leased))
 
 
-def _leased(status: Any, asked_s: float) -> Leased:
+def _leased(status: Any, asked_s: float, loss_count: int) -> Leased:
     data = status.info
     info = FileInfo.FromString(data)
     return Leased(
@@ -189,6 +191,7 @@ def _leased(status: Any, asked_s: float) -> Leased:
         status=data,
         is_folder=info.folder,
         mount_id=info.mountId,
+        loss_count=loss_count,
         fresh_s=asked_s + status.freshS,
         age_s=status.ageS,
         access_due_s=asked_s + status.accessDueS,

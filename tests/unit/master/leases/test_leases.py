@@ -9,11 +9,15 @@ from typing import Any
 import pytest
 
 from pyalluxio.errors import NotLeader
-from pyalluxio.journal.entries import UpdateInodeEntry
-from pyalluxio.master.leases import demand
+from pyalluxio.journal.entries import ForgetEntry, UpdateInodeEntry
+from pyalluxio.master import master
+from pyalluxio.master.jobs.job import JobKind, JobRequest
+from pyalluxio.master.leases import demand, supply
 from pyalluxio.master.leases.ledger import BUSY_COUNT
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
+from pyalluxio.master.namespace.storage.storage_findings import Wanted
 from pyalluxio.master.ops import object_attributes
+from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.tx import INODES, LEASES
 from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.wire.auth.sasl import Identity
@@ -21,7 +25,8 @@ from pyalluxio.wire.blocks.read_frames import FOLDERS, KEEPS_ACCESS_TIME, OPENS
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.worker.leases import table_writer
 from tests.support.master.leasing import Holder, leasing
-from tests.support.master.master_harness import DAY_MS, GROUPS, Disk, Harness, eventually, settle
+from tests.support.master.master_harness import DAY_MS, GROUPS, OWNER, Disk, Harness, eventually, settle
+from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.waiting import until
 
 FILE = "/m/set/0"
@@ -44,6 +49,12 @@ async def cached(cluster: Harness, holder: Holder, count: int = 6, **properties:
 async def undeclared_chmod(cluster: Harness) -> None:
     entry = UpdateInodeEntry(id=(await cluster.status(FILE)).fileId, mode=0o600)
     await cluster.master.pipeline.submit(lambda batch: batch.emit(entry))
+
+
+async def free_by_job(cluster: Harness) -> None:
+    jobs = cluster.master.jobs
+    number = await jobs.submit_job(OWNER, JobRequest(kind=JobKind.FREE, path="/m"))
+    await jobs.job_ended(OWNER, number, timeout_s=30)
 
 
 async def renewed(cluster: Harness) -> None:
@@ -81,6 +92,7 @@ CHANGES: dict[str, Callable[[Harness], Awaitable[Any]]] = {
     "path property": lambda it: it.master.path_configuration.add_path_properties("/m", {MAX_AGE: "0"}),
     "needs sync": lambda it: it.call("needs_sync", messages.NeedsSyncRequest(path="/m")),
     "free": lambda it: it.call("free", messages.FreePRequest(path="/m/set", options={"recursive": True})),
+    "free job": free_by_job,
     "an operation that names no path": undeclared_chmod,
 }
 
@@ -143,6 +155,53 @@ async def test_table_outlives_the_leadership() -> None:
         await cluster.set(FILE, mode=0o600)
         assert [path for path in paths if not holder.find(path)] == [FILE]
         assert cluster.master.recalls.counts.statuses == count
+
+
+async def test_unfinished_change_does_not_prolong_a_fail_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The new leader would wait for the change, the change for the workers, and they for a leader that serves."""
+    monkeypatch.setattr(master, "COMPLETE_WAIT_S", 3600)
+    async with leasing(Disk()) as (cluster, [holder]):
+        await holder.read(paths := await cached(cluster, holder))
+        cluster.journal.is_held = True
+        rename = asyncio.gather(cluster.rename(FILE, "/m/other"), return_exceptions=True)
+        await until(lambda: cluster.journal.pending)
+        cluster.journal.lose(survives=True)
+        cluster.journal.is_held = False
+        cluster.journal.lead()
+        await rename
+        await until(lambda: cluster.master.is_serving)
+        await eventually(lambda: cluster.exists(FILE), False)
+        assert [path for path in paths if not holder.find(path)] == [FILE]
+
+
+@pytest.mark.parametrize("loss", ["none", "fail-over", "reply", "CHANGED_MAX", "QUEUED_MAX", "other owner"])
+async def test_time_of_a_folder_does_not_stay_old(loss: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Python's imports and `make` would never notice a new file in a mounted folder."""
+    async with leasing(Disk()) as (cluster, [holder]):
+        await holder.read([*await cached(cluster, holder), "/m/set"], flags=FOLDERS)
+        leases, worker = cluster.master.leases, cluster.master.block_master.registry.live(holder.id)
+        await until(lambda: not leases._is_collecting)
+        await renewed(cluster)
+        old = holder.find("/m/set", flags=FOLDERS)
+        entry = UpdateInodeEntry(id=old.fileId, last_modification_time_ms=old.lastModificationTimeMs + 1000)
+        with monkeypatch.context() as meanwhile:
+            if loss.endswith("_MAX"):
+                meanwhile.setattr(supply, loss, 0)
+            elif loss == "reply":
+                meanwhile.setattr(holder, "loses_statuses", True)
+            elif loss == "other owner":
+                meanwhile.setattr(worker, "holds_leases", False)
+                await leases._upkeep()
+            await cluster.master.pipeline.submit(lambda batch: batch.emit(entry))
+            if loss == "fail-over":
+                cluster.journal.lose()
+                cluster.journal.lead()
+            await until(lambda: not leases._is_collecting)
+            await renewed(cluster)
+        assert holder.find(FILE)
+        if loss != "none":
+            await holder.read(["/m/set"], flags=FOLDERS)
+        assert holder.find("/m/set", flags=FOLDERS).lastModificationTimeMs == entry.last_modification_time_ms
 
 
 async def test_waiting_changes_end_with_the_leadership() -> None:
@@ -252,6 +311,28 @@ async def test_hits_keep_their_tree_revalidated(has_new_leader: bool) -> None:
         await renewed(cluster)
         assert all(map(holder.find, paths[:-1]))
         assert counts.checks == check_count
+
+
+async def test_names_without_inodes_confirm_no_old_file() -> None:
+    """A page that loads nothing, or an inode that is forgotten, would leave a replaced object leased."""
+    bucket = MemoryBucket(f"d/{number}" for number in range(8))
+    async with leasing(disk := bucket.disk()) as (cluster, [holder]):
+        infos, registry = await cluster.infos("/d"), cluster.master.block_master.registry
+        for info in infos:
+            registry.commit_block(holder.id, info.blockIds[0], "MEM", "MEM", 0, cluster.clock.ms)
+        await holder.read(paths := [info.path for info in infos])
+        await cluster.master.pipeline.submit(lambda batch: batch.emit(ForgetEntry(infos[0].fileId)))
+        assert holder.find("/d/0") is None
+        for key in ("d/1", "d/new"):
+            bucket.store(key)
+        revalidation = cluster.master.metadata.revalidation
+        for only_new, answered in ((True, []), (False, paths[2:])):
+            cluster.clock.ms += 55_000
+            area = Area("/d", recursive=False, only_new=only_new, loads=False)
+            await revalidation.list_page(area, "", Wanted(), revalidation.now_s())
+            await renewed(cluster)
+            assert list(filter(holder.find, paths)) == answered
+    disk.check()
 
 
 async def test_short_age_is_volatile() -> None:

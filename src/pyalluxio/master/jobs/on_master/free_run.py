@@ -107,6 +107,8 @@ class FreeRun(OwnRun):
 
         await self._master.write(self.user, free_all)
         self._blocks.registry.free_blocks(freed)
+        if freed:
+            await self._master.recall(self.path)
         for path, outcome in outcomes:
             if isinstance(outcome, str):
                 self.failed(path, outcome)

@@ -86,6 +86,7 @@ class LeaseService:
             if request.leadership == ledger.leadership and request.waitS > 0 and not (state.recalls or outbox.has_news):
                 await recalls.hold_back(holder, min(request.waitS, IDLE_WAIT_S))
             fence.check()
+            reply.serial = outbox.serial = outbox.serial + 1
             self._add_permits(reply, outbox, arrived_s)
             self._add_listings(reply, outbox, arrived_s)
             await self._add_statuses(reply, request.reads.workerId, outbox, arrived_s)
