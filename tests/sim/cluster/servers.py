@@ -37,6 +37,7 @@ from pyalluxio.worker.disk import block_index
 from pyalluxio.worker.disk import blocks as block_files
 from pyalluxio.worker.disk import disk as disk_threads
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
+from pyalluxio.worker.hits import hit_log
 from tests.sim.cluster.bucket import SCHEME
 from tests.sim.cluster.disks import SimThreads, WorkerDisk
 from tests.sim.cluster.process import CURRENT, Process, current
@@ -95,6 +96,7 @@ def replacements(cluster: Cluster) -> list[Change]:
         (system_calls, "open_unnoticed", lambda path, flags, _: cluster.disks.system_calls()["open"](path, flags)),
         (system_calls, "is_in_page_cache", lambda *_: True),
         (system_calls, "map_file", lambda *_: 0),
+        (hit_log, "os", os),
         (worker_port, "die", lambda error: cluster.fail(error, current().name)),
         (worker_process, "_open_blocks", remembering_blocks),
         (worker_process, "bind", lambda *_: _NoPages()),

@@ -54,13 +54,14 @@ class KnownContents(Contents):
         self.files: dict[str, bytes | Exception] = {}
         self.silent: set[str] = set()
         self.loaded: list[str] = []
+        self.listed: list[Any] = []
         self.load_error: Exception | None = None
 
     async def load(self, folder: str, user: str = VISITOR, **part: Any) -> list[Any]:
         self.loaded.append(folder)
         if self.load_error is not None:
             raise self.load_error
-        return []
+        return self.listed
 
     @asynccontextmanager
     async def opened(self, path: str, user: str = VISITOR) -> AsyncIterator[Any]:

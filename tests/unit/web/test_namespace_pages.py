@@ -15,6 +15,7 @@ from urllib.parse import quote
 import pytest
 from msgspec.structs import replace
 
+from pyalluxio.client.file_info import file_info
 from pyalluxio.errors import AccessDenied, NotLeader, ResourceExhausted
 from pyalluxio.journal.entries import LOST, PERSISTED, UpdateInodeDirectoryEntry, UpdateInodeEntry
 from pyalluxio.master.metastore.store import LmdbStore
@@ -24,6 +25,7 @@ from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.web.sources import contents
 from pyalluxio.web.sources.contents import Contents
 from pyalluxio.wire.gen.common_pb2 import WorkerNetAddress
+from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from tests.support.master.namespace import BLOCK
 from tests.support.web.cluster_facts import Answer, facts, pages, visit
 from tests.support.web.namespace_site import Site
@@ -263,6 +265,14 @@ async def test_a_folder_that_no_one_has_listed_is_loaded_once(site: Site) -> Non
     site.namespace.run(_listed, info.file_id)
     await site.browse("/mount")
     assert len(site.contents.loaded) == 2
+
+
+async def test_objects_without_inodes_come_from_the_leader(site: Site) -> None:
+    site.namespace.file("/d/000-own")
+    site.contents.listed = [file_info(FileInfo(fileId=-1, name=f"{n:03}", path=f"/d/{n:03}")) for n in range(101)]
+    answer = await site.browse("/d")
+    assert entries(answer) == ["000", "000-own", *(f"{n:03}" for n in range(1, 99))]
+    assert "after=098" in answer.text
 
 
 async def test_a_large_folder_is_loaded_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:

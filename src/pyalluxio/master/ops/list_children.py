@@ -90,6 +90,8 @@ class Children:
     def directory(self, context: ReadContext, folder: Folder, name: str) -> Folder | None:
         """Return the subdirectory in which a listing continues."""
         inode = _child(context, folder, name) or self.assumed(context, folder, name)
+        if inode is not None and not inode.is_directory:
+            self._at(context, folder, name)  # its page must be young enough: it may have become a directory
         return folder.below(context, inode) if inode is not None and inode.is_directory else None
 
     def by_key(
@@ -162,11 +164,15 @@ class Children:
             yield after, stretch
             after = stretch.upto
 
-    def _at(self, context: ReadContext, folder: Folder, position: str) -> Inode | None:
-        """Return the child with exactly this position."""
+    def _stretch_at(self, context: ReadContext, folder: Folder, position: str) -> Stretch:
         stretch = self.stretch(context, folder, just_before(position))
         while stretch.upto < position and stretch.upto != END:
             stretch = self.stretch(context, folder, stretch.upto)
+        return stretch
+
+    def _at(self, context: ReadContext, folder: Folder, position: str) -> Inode | None:
+        """Return the child with exactly this position."""
+        stretch = self._stretch_at(context, folder, position)
         inode = _child(context, folder, position.removesuffix("/")) or stretch.stand_in(position)
         return inode if inode is not None and inode.is_directory == position.endswith("/") else None
 

@@ -226,6 +226,7 @@ async def test_an_entry_looks_the_same_with_and_without_an_inode(age: str) -> No
                 await master.names("/", recursive=True, loadMetadataOnly=True)
             infos = [*await master.infos("/", recursive=True, withoutIds=True), await master.status("/d/e")]
             shown.append([[getattr(info, name) for name in (*fields, "inAlluxioPercentage")] for info in infos])
+            assert await master.names("/", recursive=True) == [info.path for info in infos[:-1]]
             assert not await master.exists("/both/f")
     assert shown[0] == shown[1]
 
@@ -282,3 +283,15 @@ async def test_a_new_page_does_not_confirm_what_is_loaded_from_an_old_one(turn_c
         await asyncio.gather(master.status("/d/f"), listing)
         master.clock.ms += 20_000
         assert await length(master, "/d/f") == new
+
+
+@pytest.mark.parametrize("with_ids", [False, True])
+@pytest.mark.parametrize("after", ["c", "c/a"])
+async def test_a_listing_can_begin_in_a_folder_that_was_a_file(with_ids: bool, after: str) -> None:
+    bucket = MemoryBucket(["c"])
+    async with bucket.disk().master() as master:
+        await master.names("/", withoutIds=not with_ids)
+        bucket.remove("c")
+        bucket.store("c/f")
+        master.clock.ms += 60_000
+        assert list(await keys(master, "/", after=after)) == [at for at in ("c/", "c/f") if at > after]

@@ -178,6 +178,9 @@ class Listing(Children):
 
         def stand_in(position: str) -> Inode | None:
             status = self._times.shown(segment, folder.path, tree.top, position)
+            if status is None and self._times.has_entry(segment, folder.path, position):
+                # The object or directory that hides it may be in another page, which must be young enough, too.
+                self._stretch_at(context, folder, position[:-1] if position.endswith("/") else f"{position}/")
             if status is not None and self._with_ids:
                 raise Unlisted(partial(self._load, segment))
             return None if status is None else stand_ins.of(status)
@@ -208,7 +211,8 @@ class Listing(Children):
             return None
         is_shallow = folder.path.count("/") < _HIDING_DEPTH_MAX
         listed = self._times.entry(paths.join(folder.path, name), tree.top) if is_shallow else None
-        if listed is not None and listed.status is not None and not listed.status.is_directory:
+        was_file = listed is not None and listed.status is not None and not listed.status.is_directory
+        if was_file and self._at(context, folder, name) is not None:
             return None
         if tree.directory is None:
             raise Unlisted(partial(self._describe_directories, tree))

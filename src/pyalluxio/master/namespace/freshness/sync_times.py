@@ -417,6 +417,11 @@ class SyncTimes:
         listed = self.entry(path, top) if self._pages else None
         return listed is not None and listed.status is not None
 
+    def has_entry(self, segment: Segment, directory: str, child: str) -> bool:
+        """Return whether a page has an entry that was not removed since; it may be hidden."""
+        position = directory.rstrip("/") + "/" + child
+        return segment.status(child) is not None and not self.is_removed(position, segment.span.asked_s)
+
     def shown(self, segment: Segment, directory: str, top: str, child: str) -> FoundStatus | None:
         """Return a page's entry, unless it was removed since, or the other position of its name hides it."""
         status = segment.status(child)

@@ -486,6 +486,7 @@ class TreeSync:
         assert page is not None
         with self._master.view() as context:
             top = context.mounts.mount_of(area.path).path
+        contested: set[str] = set()  # listed as an object and as a directory, perhaps at different times
         found, budget = [], LoopBudget(_CONVERTED_AT_ONCE)
         for at in sorted(at for at in page.positions() if span.after < at <= span.upto):
             await budget.spend(at)
@@ -493,11 +494,16 @@ class TreeSync:
             inside = segment_of(area.path, span, at[:end], recursive=area.recursive)
             if (status := self._times.shown(inside, path_of(area, at[:end]), top, at[end:])) is not None:
                 found.append((at, status))
+            elif self._times.has_entry(inside, path_of(area, at[:end]), at[end:]) and (
+                status := inside.status(at[end:])
+            ):
+                found.append((at, status))
+                contested.add(path_of(area, at))
         way = await self._way(area, top, found[0][0], page) if found else []
         part = Part(found, span.after, None if span.upto == END else span.upto, (), self._begun(area, span.after))
         with suppress(StalePlan, InvalidPath):  # the directory was deleted meanwhile, or replaced by a file
             differences = await self._master.read_in_parts(None, lambda context: sync_tree.compare(context, area, part))
-            await self._load(area, top, [*way, *differences.to_apply], wanted, span)
+            await self._load(area, top, [*way, *differences.to_apply], wanted, span, contested)
             self._times.listed(area.path, replace(span, page=None), recursive=area.recursive)
 
     async def _way(self, area: Area, top: str, at: str, page: ListedPage) -> list[Difference]:
@@ -515,8 +521,16 @@ class TreeSync:
                 break
         return way
 
-    async def _load(self, area: Area, top: str, differences: Sequence[Difference], wanted: Wanted, span: Span) -> None:
-        """Load entries of a kept page. The storage is asked for those that may have changed since."""
+    async def _load(
+        self,
+        area: Area,
+        top: str,
+        differences: Sequence[Difference],
+        wanted: Wanted,
+        span: Span,
+        contested: Collection[str] = (),
+    ) -> None:
+        """Load entries of a kept page. The storage is asked for `contested` paths, and those that may have changed."""
         times, touched = self._times, self._master.locks.watch(area.path)
         loaded = self._loading[touched] = {path_of(area, each.at): each.found for each in differences if each.found}
         for listing in self._listings:
@@ -528,7 +542,7 @@ class TreeSync:
                 return True
             if path not in loaded:  # a directory that would count as complete
                 return times.since_s(path, Descendants.ONE, NEVER_S) >= span.asked_s
-            if times.since_s(path, Descendants.NONE, NEVER_S) >= span.asked_s:
+            if path in contested or times.since_s(path, Descendants.NONE, NEVER_S) >= span.asked_s:
                 return True
             # Otherwise younger evidence would confirm this older version.
             if times.confirmed_s(path, top) <= span.asked_s:
