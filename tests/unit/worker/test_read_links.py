@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import random
 import ssl
@@ -32,6 +33,7 @@ from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.hits import hit_log, replies
+from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks
 from pyalluxio.worker.leases.table import Leased
 from pyalluxio.worker.serving.link import Link
 from tests.support.certificates import Authority
@@ -446,6 +448,25 @@ async def test_bad_requests_are_refused(start: Start) -> None:
         link.writer.write(frames.REQUEST.pack(kind, 0, 0, subject_bytes, 0, 0, 0))
         assert words in (await link.reply()).text
         await link.until_closed()
+
+
+@pytest.mark.parametrize("content", [SMALL, DATA], ids=["at once", "by a task"])
+async def test_an_error_after_the_last_frame_is_no_second_reply(
+    start: Start, content: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """From then on each read would get the bytes of the one before it, with valid checksums."""
+
+    def fail(_: object, block: CachedBlock) -> None:
+        block.close()
+        raise OSError(errno.EIO, "The file cannot be closed")
+
+    site = await start()
+    await site.blocks.put(A, content)
+    with monkeypatch.context() as patch:
+        patch.setattr(CachedBlocks, "release", fail)
+        patch.setattr(CachedBlocks, "close", fail)
+        await site.link.read(A, 0, len(content))
+    assert await site.link.read(A, 5, 10) == content[5:15]
 
 
 async def test_requests_do_not_pile_up_behind_a_reply(start: Start) -> None:

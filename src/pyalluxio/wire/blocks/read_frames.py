@@ -56,6 +56,7 @@ _SUMS_MAX: Final = DATA_BYTES_MAX // SPAN_BYTES + 2
 # code, marks, length of the text, of the data and of its first run, length of the file, stamp, checksums
 HEAD: Final = struct.Struct(f"<BB2xIIIqq{_SUMS_MAX}I")
 FIRST_SUM: Final = 7  # its place among the fields
+MARKS_AT: Final = 1  # their place among the bytes
 
 # Any other code is a gRPC status, whose text is the error. It ends the reply, and the link can be used again.
 OK: Final = 0

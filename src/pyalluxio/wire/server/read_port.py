@@ -10,6 +10,7 @@ Rule 4: at the limit, a new link replaces the one that has been idle longest. If
 Rule 5: a link ends when it has neither sent nor taken anything for the idle time of the server's connections.
 Rule 6: with fair queueing, each request and each further frame waits for its user's turn, and a handshake for that of
         its host.
+Rule 7: nothing follows the last frame of a reply, not even an error: it would pass for the reply to the next request.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.auth.tls import ServerContexts
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.checksums import Bytes
-from pyalluxio.wire.blocks.read_frames import BLOCK, GREETING, LAST, PATH, REQUEST, STOP, SUBJECT_BYTES_MAX
+from pyalluxio.wire.blocks.read_frames import BLOCK, GREETING, LAST, MARKS_AT, PATH, REQUEST, STOP, SUBJECT_BYTES_MAX
 from pyalluxio.wire.budget import Account, Budget
 from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server import open_files
@@ -153,6 +154,7 @@ class ReadLink:
         self._input = b""
         self._unsent = _NOTHING
         self._is_within_frame = False
+        self._marks = 0  # of this reply's latest frame
         self._task: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
         self._leave_login: Callable[[], None] | None = None
@@ -249,6 +251,7 @@ class ReadLink:
             kind, flags, name_bytes, subject_bytes, number, offset, length = REQUEST.unpack_from(data)
             is_usual = GREETING < kind <= STOP and subject_bytes <= SUBJECT_BYTES_MAX and name_bytes <= NAME_BYTES_MAX
             if not (is_usual and self.channel_id) and (error := self._fault(kind, name_bytes, subject_bytes)):
+                self._marks = 0
                 self._end(error.status, str(error))
                 self.drop(str(error))
                 return
@@ -267,6 +270,7 @@ class ReadLink:
                     share.wait(lambda: self._go_on(has_turn=True))
                     break
             self.used_s = began_s = now_s()
+            self._marks = 0
             try:
                 if kind == GREETING:
                     rest: Rest | None = self._greet(data[subject_at:end])
@@ -334,7 +338,7 @@ class ReadLink:
             await self.until_room()
 
     def _end(self, status: Status, text: str) -> None:
-        if status is not Status.OK and not self._is_within_frame:
+        if status is not Status.OK and not (self._is_within_frame or self._marks & LAST):
             self.send(read_frames.refusal(status, text))
         if self._is_within_frame or not self.channel_id:
             self.drop(text)
@@ -383,6 +387,8 @@ class ReadLink:
     def send(self, head: bytes, data: Bytes = b"") -> None:
         """Send a frame, or the rest of one. Bytes that the socket does not take now wait in memory."""
         self._is_within_frame = False
+        if head:
+            self._marks = head[MARKS_AT]
         if (session := self._session) is not None:
             session.encrypt((head, memoryview(data)))
             self._write(b"".join(session.take_output()))
@@ -401,6 +407,7 @@ class ReadLink:
                 self.send(head, data)
                 return end
             if head:
+                self._marks = head[MARKS_AT]
                 self._write(head, _MORE)
             if not self._unsent:
                 if not (count := os.sendfile(self._descriptor, descriptor, begin, end - begin)):
