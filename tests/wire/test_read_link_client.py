@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import os
 import random
 import socket
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 
 import pytest
 
@@ -15,10 +16,10 @@ from pyalluxio.errors import DeadlineExceeded, NotFound, Status
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES, crc32c
 from pyalluxio.wire.blocks.read_frames import BLOCK, DATA_BYTES_MAX, GREETING, LAST, MISS, PREFACE, REQUEST
-from pyalluxio.wire.links import read_links
+from pyalluxio.wire.links import read_link, read_links
 from pyalluxio.wire.links.read_link import Damaged, LinkFailed
 from pyalluxio.wire.links.read_links import ReadLinks
-from tests.support.waiting import until
+from tests.support.waiting import pace, until
 
 CONTENT = random.Random(1).randbytes(3 * DATA_BYTES_MAX)
 
@@ -144,6 +145,30 @@ async def test_a_late_reply_is_awaited_on_the_loop_and_not_requested_again():
         link.when_late, work = answer_now, read(link)
         await asyncio.to_thread(work.send, None)
         assert (await continued(work), links.idle) == (CONTENT[:10], [link])
+
+
+@pytest.mark.parametrize("begins_in_thread", [False, True])
+async def test_a_frame_that_trickles_is_watched_as_a_whole(begins_in_thread, monkeypatch):
+    """No single wait is late on a congested network, so the read would never be hedged."""
+    monkeypatch.setattr(read_link, "LATE_S", 30)
+    monkeypatch.setattr(read_link, "_LATE_MS", 30_000)
+    (ours, theirs), reply, watched = socket.socketpair(), io.BytesIO(frame(0, 1000)), []
+
+    async def trickle():
+        while theirs.send(reply.read(100 if watched else 1)):
+            await pace(0.002)
+
+    with ours, theirs:
+        ours.setblocking(False)
+        link = read_link.ReadLink("worker", ours, [])
+        link.when_late, work = lambda: nullcontext(watched.append(True)), read(link)
+        theirs.send(reply.read(read_frames.HEAD.size))
+        sending = asyncio.create_task(trickle())
+        if begins_in_thread:
+            assert await asyncio.to_thread(next, work.__await__(), "it has ended") is None
+        assert (await continued(work), watched) == (CONTENT[:1000], [True])
+        await sending
+        link.close()
 
 
 async def test_a_silent_port_delays_one_read(monkeypatch):

@@ -13,6 +13,7 @@ import socket
 import ssl
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
+from time import monotonic
 
 from google_crc32c import extend
 
@@ -26,6 +27,8 @@ from pyalluxio.wire.links.socket_waits import SocketWaits
 # Well below the time after which anything is hedged.
 LATE_S = 0.01
 _LATE_MS = int(LATE_S * 1000)
+# A frame that takes so long is late as a whole, even if no single wait for its pieces is.
+TRICKLES_AFTER_S = 0.1
 _NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _STATUS_COUNT = len(Status)
 _NOTHING = memoryview(b"")
@@ -208,6 +211,7 @@ class ReadLink:
             await self._wait_on_loop(writes=True)
 
     async def _receive(self, view: memoryview) -> None:
+        late_at_s = 0.0
         while True:
             try:
                 count = self._socket.recv_into(view)
@@ -222,7 +226,18 @@ class ReadLink:
             if count > 0:
                 view = view[count:]
             if count < 0 or self._tls is None:  # TLS returns one record at a time
+                if late_at_s and self.when_late is not None and monotonic() > late_at_s:
+                    await self._receive_watched(view, self.when_late)
+                    return
+                late_at_s = late_at_s or monotonic() + TRICKLES_AFTER_S
                 await self._wait()
+
+    async def _receive_watched(self, view: memoryview, when_late: WhenLate) -> None:
+        await asyncio.sleep(0)  # see `_wait`
+        self.when_late = None
+        with when_late():
+            await self._receive(view)
+        self.when_late = when_late
 
     async def _wait(self) -> None:
         """Return when bytes may have arrived."""
