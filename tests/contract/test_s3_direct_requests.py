@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import threading
 from collections.abc import AsyncIterator, Iterator
@@ -15,8 +16,10 @@ from tests.support.waiting import until
 
 from pyalluxio import ufs
 from pyalluxio.errors import UfsFileChanged
+from pyalluxio.ufs.limits import Limiter
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.ufs.s3.direct_requests import FAILURES_MAX
+from pyalluxio.ufs.s3.s3 import DIRECT_BYTES_MAX
 
 CONTENT = random.Random(1).randbytes(3 << 20)
 
@@ -105,3 +108,52 @@ async def test_any_other_reply_is_left_to_obstore(store: ObjectUfs, odd: OddServ
     odd.answer(is_direct, answer)
     assert not any([await read(store, 5, 10) for _ in range(FAILURES_MAX + 2)])
     assert len(odd.seen(is_direct)) == FAILURES_MAX
+
+
+async def test_a_failed_hedge_does_not_end_the_first_request(
+    store: ObjectUfs, odd: OddService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A bucket that throttles would get a third request, and the refusal would count as a hedge that has won."""
+    assert await read(store, 5, 10)
+    hedged, goes_on = store._objects.hedged, threading.Event()
+    hedged.is_enabled = True
+    monkeypatch.setattr(hedged.hedges, "bucket_after_s", lambda *_, **__: 0)
+    monkeypatch.setattr(hedged.hedges, "spend", lambda: len(odd.seen(is_direct)) == 2)
+    odd.change(is_direct, lambda _, answer: goes_on.wait(30) and answer, times=1)
+    odd.answer(is_direct, s3_error(503, "SlowDown"))
+    reading = asyncio.create_task(read(store, 5, 10))
+    await until(lambda: store._objects._connection.direct._failure_count)
+    goes_on.set()
+    assert await reading and not hedged.hedges.won
+
+
+async def test_a_repeated_request_pays_for_its_bytes_once(
+    store: ObjectUfs, odd: OddService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paid = []
+
+    async def pay(_: Limiter, length_bytes: int = 0) -> None:
+        paid.append(length_bytes)
+
+    monkeypatch.setattr(Limiter, "request", pay)
+    monkeypatch.setattr(Limiter, "transfer", pay)
+    odd.answer(is_direct, s3_error(503, "SlowDown"))
+    await read(store, 5, 1005)
+    assert sum(paid) == 1000
+
+
+async def test_an_empty_object_takes_one_get(store: ObjectUfs, odd: OddService) -> None:
+    await store.write("/empty", b"")
+    reader, _ = await store.open_described("/empty", 0, 9)
+    assert (await reader.read(9), len(odd.seen(is_get))) == (b"", 1)
+
+
+async def test_a_large_read_does_not_wait_for_a_silent_head(s3: S3Server, odd: OddService) -> None:
+    s3.put(bucket := s3.new_bucket(), "f", CONTENT)
+    store, goes_on = ufs.open(f"s3://{bucket}", options(s3, odd)), threading.Event()
+    odd.change(is_direct, lambda _, answer: goes_on.wait(60) and answer)
+    try:
+        assert not await asyncio.wait_for(read(store, 0, DIRECT_BYTES_MAX + 1), 25)  # half of the read timeout
+    finally:
+        goes_on.set()
+        await store.close()

@@ -35,6 +35,10 @@ HEAD_BYTES_MAX = 64 << 10
 FAILURES_MAX, PAUSE_S = 3, 30.0
 
 
+class DirectFailed(Exception):
+    """A request has not simply succeeded, so obstore has to repeat it."""
+
+
 class DirectRequests:
     """The connections to the bucket at `url`. `credentials` are botocore's, or None."""
 
@@ -54,7 +58,10 @@ class DirectRequests:
         return self._failure_count >= FAILURES_MAX and time.monotonic() - self._failed_at_s < PAUSE_S
 
     async def send(self, key: str, span: range | None) -> Reply | None:
-        """GET a range of an object, or HEAD it without one; None after any failure. Raises FileNotFoundError."""
+        """GET a range of an object, or HEAD it without one; None if it ends before the range.
+
+        Raises:   FileNotFoundError.  DirectFailed.
+        """
         try:
             request = await self._signed(key, span)
             exchange = (await self._link()).send(request, has_body=span is not None)
@@ -64,7 +71,7 @@ class DirectRequests:
             log.debug("%s is requested again, without its attributes: %r", key, error)
             self._failure_count += 1
             self._failed_at_s = time.monotonic()
-            return None
+            raise DirectFailed from None
         self._failure_count = 0
         if is_found is False:
             raise FileNotFoundError(key)

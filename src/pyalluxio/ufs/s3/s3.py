@@ -13,7 +13,7 @@ import logging
 import os
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any, TypeVar
@@ -35,6 +35,7 @@ from pyalluxio.ufs.objects.unusual_keys import is_path
 from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_reply
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
 from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
+from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests, Reply
 from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
 from pyalluxio.ufs.s3.handlers import AS_STORED
@@ -48,6 +49,7 @@ log = logging.getLogger(__name__)
 
 # obstore receives a longer range without the interpreter, which is worth a HEAD beside it.
 DIRECT_BYTES_MAX = 16 << 20
+HEAD_WAIT_S = 2.0  # after the GET was answered
 COMPARED_AT_ONCE = 100  # before they are deleted together
 # XML 1.0 cannot contain them, and a parser may change line breaks.
 _NOT_IN_XML = re.compile(r"[\x00-\x1f\ufffe\uffff]")
@@ -274,21 +276,42 @@ class S3Objects(ObstoreObjects):
         if direct is None or direct.is_paused or not length or not is_path(key):
             return await self._open_reader(key, offset, length, paid_bytes), None
         if length > DIRECT_BYTES_MAX:
-            head = self.hedged.send(hedged_requests.HEAD, functools.partial(direct.send, key, None))
-            reader, reply = await asyncio.gather(self._open_reader(key, offset, length, paid_bytes), head)
-            return reader, reply.attributes(
-                self.type_name
-            ) if reader and reply and reply.found == reader.found else None
+            return await self._open_beside_head(direct, key, offset, length, paid_bytes)
         try:
             get = functools.partial(direct.send, key, range(offset, offset + length))
-            reply = await self.hedged.send(hedged_requests.GET, get, length_bytes=paid_bytes)
+            if reply := await self.hedged.send(hedged_requests.GET, get, length_bytes=paid_bytes):
+                reader = ObjectReader(self, reply.found, reply, offset, length)
+                reader.may_end_early, reader.paid_until = True, offset + paid_bytes
+                return reader, reply.attributes(self.type_name)
+            if (found := await self.head(key)) is not None and offset >= found.length_bytes:
+                return ObjectReader(self, found, None), None
         except FileNotFoundError:
             return None, None
-        if reply is None:
-            return await self._open_reader(key, offset, length), None
-        reader = ObjectReader(self, reply.found, reply, offset, length)
-        reader.may_end_early, reader.paid_until = True, offset + paid_bytes
-        return reader, reply.attributes(self.type_name)
+        except DirectFailed:
+            pass
+        if repeated := await self._open_reader(key, offset, length, 0):
+            repeated.paid_until += paid_bytes
+        return repeated, None
+
+    async def _open_beside_head(
+        self, direct: DirectRequests, key: str, offset: int, length: int, paid_bytes: int
+    ) -> tuple[ObjectReader | None, Attributes | None]:
+        """The read goes on without attributes if the HEAD fails or is late."""
+
+        async def ask() -> Reply | None:
+            with suppress(DirectFailed, AlluxioError):
+                return await self.hedged.send(hedged_requests.HEAD, functools.partial(direct.send, key, None))
+            return None
+
+        head = asyncio.create_task(ask())
+        try:
+            if (reader := await self._open_reader(key, offset, length, paid_bytes)) is None:
+                return None, None
+            await asyncio.wait([head], timeout=HEAD_WAIT_S)
+            reply = head.result() if head.done() else None
+        finally:
+            head.cancel()
+        return reader, reply.attributes(self.type_name) if reply and reply.found == reader.found else None
 
     async def _get_start(self, key: str, length_max: int) -> tuple[Stored, bytes | None, Any]:
         """Return an object, its content unless that has more than `length_max` bytes, and botocore's reply."""
