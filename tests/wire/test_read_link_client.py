@@ -183,6 +183,14 @@ async def test_a_silent_port_delays_one_read(monkeypatch):
         await until(lambda: not links._opening)
 
 
+@pytest.mark.parametrize("host", ["127.0.0.1", "a" * 64], ids=["refused", "invalid name"])
+async def test_any_failure_to_connect_leaves_the_read_to_grpc(host):
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        links = ReadLinks(f"{host}:1", refusing.getsockname()[1], b"", None)
+        assert await asyncio.wait_for(links.take(), 30) is None
+
+
 async def test_links_leave_descriptors_to_the_program(monkeypatch):
     monkeypatch.setattr(read_links, "_ALL", set())
     monkeypatch.setattr(read_links, "LINKS_MAX", 2)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import multiprocessing
 import os
 import random
 import signal
+import subprocess
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +26,28 @@ MB = 1 << 20
 REMOTE = {"user_hostname": "client.invalid"}
 FILES = {f"/set/{size}": random.Random(size).randbytes(size) for size in (1, 100_000, 700_000, 20 * MB)}
 SMALL, MEDIUM, LARGE = list(FILES)[1:]
+CARELESS = f"""
+import gc, json, os, sys, threading
+from pyalluxio import FileSystem
+
+async def collect():
+    gc.collect()
+
+def read_after_the_main_thread():
+    threading.main_thread().join()
+    with FileSystem(properties=json.loads(sys.argv[1])) as late:
+        print("read", len(late.read_bytes("{LARGE}")))
+
+fs = FileSystem(properties=json.loads(sys.argv[1]))
+cycle = [fs.open("{LARGE}")]
+cycle += [cycle, cycle[0].read(10)]
+del cycle
+fs._run(collect())
+if not (child := os.fork()):
+    sys.exit()
+print("child", os.waitpid(child, 0)[1])
+threading.Thread(target=read_after_the_main_thread).start()
+"""
 
 
 @pytest.fixture(scope="module")
@@ -186,6 +210,15 @@ def test_a_signal_ends_a_wait_and_the_next_read_gets_no_old_reply(fs, error, mon
             assert file.read(100) == FILES[LARGE][:100]
     finally:
         signal.signal(signal.SIGUSR1, before)
+
+
+@pytest.mark.parametrize("host", [REMOTE["user_hostname"], cluster.HOST])
+def test_a_program_may_leave_files_children_and_threads_to_python(site, host):
+    """It hung when the loop's thread collected a file, its child crashed at its exit, and its last thread spun."""
+    properties = site.client | {"alluxio.home": str(site.folder / "client"), "alluxio.user.hostname": host}
+    command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", CARELESS, json.dumps(properties)]
+    done = subprocess.run(command, env=cluster.environment({}), capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, f"child 0\nread {len(FILES[LARGE])}\n", "")
 
 
 def test_a_hanging_worker_has_a_deadline(site):

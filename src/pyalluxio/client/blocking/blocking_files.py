@@ -129,7 +129,9 @@ class FileReader(io.RawIOBase):
     def close(self) -> None:
         if not self.closed:
             super().close()
-            if not self._session.is_closed:
+            if self._session.is_on_loop:
+                self._session.post(self._core.close())
+            elif not self._session.is_closed:
                 self._session.begin_here(self._core.close())
 
     def __del__(self) -> None:

@@ -131,6 +131,11 @@ class Session:
         """Whether nothing more can be run."""
         return self._is_ended or self.is_inherited
 
+    @property
+    def is_on_loop(self) -> bool:
+        """Whether this is the loop's own thread, which must not wait for it. The garbage collector may run there."""
+        return asyncio._get_running_loop() is self._loop
+
     def end(self) -> None:
         """Refuse all further calls."""
         self._is_ended = True

@@ -30,6 +30,7 @@ from pyalluxio.wire.blocks.small_blocks import BATCH_BLOCKS_MAX, INLINE_BYTES_MA
 from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, dataserver_protocol_pb2
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.threads import in_thread
 
 if TYPE_CHECKING:
     from pyalluxio.wire.links.descriptor_socket import Received
@@ -407,7 +408,7 @@ class LocalBlockReader:
             return all(self.pread_now(view, start) == min(STEP_BYTES, self.length_bytes - start) for start in starts)
 
         try:
-            return await asyncio.to_thread(read_all)
+            return await in_thread(read_all)
         except OSError:
             return False
 
@@ -421,7 +422,7 @@ class LocalBlockReader:
             return read(*arguments)
 
         try:
-            return await asyncio.to_thread(read_unless_cancelled)
+            return await in_thread(read_unless_cancelled)
         finally:
             if turn.acquire(blocking=False):
                 self._leave(0)

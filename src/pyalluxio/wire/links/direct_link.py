@@ -30,6 +30,7 @@ from pyalluxio.wire.links.encryption import TlsSession
 from pyalluxio.wire.links.frame_socket import FrameSocket
 from pyalluxio.wire.links.link_frames import FrameReader
 from pyalluxio.wire.methods import Method
+from pyalluxio.wire.threads import in_thread
 
 log = logging.getLogger(__name__)
 
@@ -114,7 +115,7 @@ class DirectLink:
 
     async def _connect(self, connection: Connection, host: str, port: int) -> None:
         # Not by the loop: uvloop would start threads whose absence crashes a forked child when it exits.
-        *others, last = await asyncio.to_thread(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+        *others, last = await in_thread(socket.getaddrinfo, host, port, 0, socket.SOCK_STREAM)
         for *_, address in others:
             with contextlib.suppress(OSError):
                 await self._loop.create_connection(lambda: connection, str(address[0]), port)

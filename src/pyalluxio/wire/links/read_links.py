@@ -19,10 +19,11 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any
 
-from pyalluxio.errors import AlluxioError
 from pyalluxio.portable import at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
 from pyalluxio.wire.links.read_link import ReadLink, close_all
+from pyalluxio.wire.links.socket_waits import connect
+from pyalluxio.wire.threads import in_thread
 
 log = logging.getLogger(__name__)
 
@@ -112,7 +113,7 @@ class ReadLinks:
             link, self._pause_s, self._open_at_s = None, 0.0, 0.0
             if self._idle_check is None:
                 self._close_unused()
-        except (OSError, AlluxioError) as error:
+        except Exception as error:  # without a pause, `take` would try again for ever
             if not self._pause_s:
                 text = "Reads from %s use gRPC, which is slower: cannot use its port %d (%s)."
                 log.info(text, self._address, self._port, str(error) or "no answer")
@@ -124,7 +125,7 @@ class ReadLinks:
 
     async def _connect(self, host: str) -> socket.socket:
         # Not by the loop: uvloop would start threads whose absence crashes a forked child when it exits.
-        places = self._places or await asyncio.to_thread(socket.getaddrinfo, host, self._port, type=socket.SOCK_STREAM)
+        places = self._places or await in_thread(socket.getaddrinfo, host, self._port, 0, socket.SOCK_STREAM)
         for place in places[:-1]:
             with suppress(OSError):
                 return await self._connect_to(place)
@@ -135,7 +136,7 @@ class ReadLinks:
         try:
             connection.setblocking(False)
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            await self._loop.sock_connect(connection, place[-1])
+            await connect(connection, place[-1])
         except BaseException:
             connection.close()
             raise

@@ -11,6 +11,24 @@ import math
 import os
 import socket
 from contextlib import suppress
+from typing import Any
+
+
+async def connect(connection: socket.socket, address: Any) -> None:
+    """Connect a socket that does not block to a numeric address; the caller sets a deadline. Raises OSError.
+
+    uvloop's `sock_connect` would resolve it again, in threads whose absence crashes a forked child when it exits.
+    """
+    loop, has_ended = asyncio.get_running_loop(), asyncio.Event()
+    with suppress(BlockingIOError):
+        connection.connect(address)
+    loop.add_writer(connection.fileno(), has_ended.set)
+    try:
+        await has_ended.wait()
+    finally:
+        loop.remove_writer(connection.fileno())
+    if number := connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+        raise OSError(number, os.strerror(number))
 
 
 class SocketWaits:
