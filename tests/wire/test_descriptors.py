@@ -103,6 +103,7 @@ ADDITIONS = {
         "storesAttributes": 10003,
         "cachesPages": 10040,
         "holdsLeases": 10090,
+        "clusterId": 10091,
     },
     "alluxio.grpc.block.BlockHeartbeatPRequest": {
         "reportSession": 10001,

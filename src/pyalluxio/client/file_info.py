@@ -172,6 +172,7 @@ class WorkerInfo(NamedTuple):
     stores_attributes  the content type, user metadata and tags of its files reach the bucket; the master takes part
     caches_pages       it keeps the parts of blocks that are read, and needs no request to cache all of them
     holds_leases       it may answer for paths in place of the leader
+    cluster_id         only if it holds leases
     """
 
     worker_id: int
@@ -184,6 +185,7 @@ class WorkerInfo(NamedTuple):
     stores_attributes: bool = False
     caches_pages: bool = False
     holds_leases: bool = False
+    cluster_id: str = ""
 
 
 class MountPoint(NamedTuple):
@@ -239,6 +241,7 @@ def worker_info(message: Any) -> WorkerInfo:
         stores_attributes=message.storesAttributes,
         caches_pages=message.cachesPages,
         holds_leases=message.holdsLeases,
+        cluster_id=message.clusterId,
     )
 
 

@@ -6,10 +6,10 @@ Rule 1: the path's worker follows from a hash (`ownership.py`). A hot file is as
         which saves the second round trip, and spreads its readers over its replicas.
 Rule 2: nothing here fails. After a miss, an error or a late reply, the caller asks the leader.
 Rule 3: no read waits for a worker that has failed here, or for a newer list of workers. Both are asked in the
-        background, so that readers of cached files do not notice a fail-over. Only a new link waits briefly for that
-        list: after a long rest, a worker of another cluster may have the address, and files with the same paths.
+        background, so that readers of cached files do not notice a fail-over.
 Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
         the blocks on its host itself.
+Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
 """
 
 from __future__ import annotations
@@ -155,6 +155,7 @@ class Hits:
         self._workers: list[WorkerInfo] | None = None
         self._listed_until_s = -math.inf
         self._holders: list[WorkerInfo] = []  # of leases
+        self._cluster_id = ""
         self._routes: dict[int, _Route] = {}  # by slot
         self._kept: dict[str, _Status] = {}  # by path
         self._kept_bytes = 0
@@ -193,7 +194,7 @@ class Hits:
     async def _ask(self, route: _Route, path: str, status: _Status, flags: int, offset: int, length: int) -> Hit | None:
         """status  the one that is kept for the path"""
         address, channel, bytes_max = route
-        silent, name = self._context.silent, path.encode()
+        silent, name = self._context.silent, (self._cluster_id + path).encode()
         if silent.is_suspect(address):
             return None
         if length > bytes_max:
@@ -256,6 +257,8 @@ class Hits:
         self.live = {worker.address: worker for worker in workers}
         local = next(filter(context.settings.locality.is_local, self.live), None)
         holders = [worker for worker in workers if worker.holds_leases]
+        if holders:
+            self._cluster_id = holders[0].cluster_id
         if local != self.local or _claims(holders) != _claims(self._holders):
             self.local, self._holders = local, holders
             self._routes, self._kept, self._kept_bytes = {}, {}, 0
@@ -316,10 +319,6 @@ class Hits:
             if self._failed[address] <= context.clock():
                 self._failed[address] = math.inf
                 self._start(self._try_again(route))
-            return None
-        if self._listed_until_s == math.inf and self._tasks:
-            await asyncio.wait(self._tasks, timeout=FIRST_LIST_WAIT_S)
-        if all(worker.address != address for worker in context.workers_known):
             return None
         with suppress(AlluxioError, TimeoutError):
             async with asyncio.timeout(TIMEOUT_S):

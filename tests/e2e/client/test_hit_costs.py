@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import multiprocessing
 import os
 import random
@@ -123,17 +124,21 @@ def test_a_hit_stays_in_its_thread(fs, read, requests, calls_max, monkeypatch):
     assert calls <= calls_max
 
 
-def test_a_worker_of_an_old_list_is_not_asked(fs, tmp_path, monkeypatch):
-    """Addresses are reused, so a program that has rested would get the file of another cluster."""
-    monkeypatch.setattr("pyalluxio.client.hits.FIRST_LIST_WAIT_S", 30)
-    with cluster.running(tmp_path) as other, other.file_system(**REMOTE) as rested:
-        rested.write_bytes(SMALL, b"its own", recursive=True, write_type="MUST_CACHE")
-        context = rested._core.context
-        rested._run(context.hits.follow_workers())
-        context.workers_known = fs._core.context.workers_known
-        context._workers_known_at_s = context.hits._listed_until_s = context.clock() - 86_400
+def test_a_worker_of_another_cluster_does_not_answer(fs, tmp_path):
+    """Addresses are reused, even while they are listed, so a program would get the file of that cluster."""
+    with cluster.running(tmp_path) as other, other.file_system(**REMOTE) as misled:
+        for path in FILES:
+            misled.write_bytes(path, b"its own", recursive=True, write_type="MUST_CACHE")
+        context, (foreign,) = leased(misled)._core.context, fs.workers()
+        context.workers_known = [context.workers_known[0]._replace(address=foreign.address)]
+        context.hits._listed_until_s, replies = math.inf, context.silent.hit_count
         leased(fs)
-        assert rested.read_bytes(SMALL) == b"its own"
+
+        def has_replied():
+            assert misled._run(context.hits.look_up(SMALL, 0)) is None
+            return context.silent.hit_count > replies
+
+        wait_until(has_replied)
 
 
 def test_a_hot_file_is_asked_for_where_its_ranges_are(tmp_path):

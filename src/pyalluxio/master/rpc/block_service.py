@@ -90,6 +90,7 @@ class BlockMasterClientService:
         blocks: BlockMaster,
         check_superuser: Callable[[str], None] = lambda user: None,
         check_reader: Callable[[str, int], object] | None = None,
+        cluster_id: Callable[[], str] = lambda: "",
     ) -> None:
         """
         check_superuser  raises AccessDenied if a user may not take workers out of service
@@ -98,6 +99,7 @@ class BlockMasterClientService:
         self._first_version = 1 + secrets.randbits(62)  # so that the versions of other processes are unknown here
         self._whole_list = pb.GetWorkerInfoListPResponse()  # after a fail-over all clients need it
         self._check_reader = check_reader
+        self._cluster_id = cluster_id
         self._blocks = blocks
         self._check_superuser = check_superuser
 
@@ -230,9 +232,9 @@ class BlockMasterClientService:
         self._blocks.safe_mode.check(self._blocks.clock.now_ms())
 
     def _infos(self, workers: Sequence[Worker], fields: Sequence[int]) -> pb.GetWorkerInfoListPResponse:
-        now_ms = self._blocks.clock.now_ms()
+        now_ms, cluster_id = self._blocks.clock.now_ms(), self._cluster_id() if workers else ""
         return pb.GetWorkerInfoListPResponse(
-            workerInfos=[_info(worker, frozenset(fields), now_ms) for worker in workers]
+            workerInfos=[_info(worker, frozenset(fields), now_ms, cluster_id) for worker in workers]
         )
 
 
@@ -493,7 +495,7 @@ class BlockMasterWorkerService:
             ) from None
 
 
-def _info(worker: Worker, fields: frozenset[int], now_ms: int) -> pb.WorkerInfo:
+def _info(worker: Worker, fields: frozenset[int], now_ms: int, cluster_id: str) -> pb.WorkerInfo:
     """Return the requested fields of a worker for a report; if none are given, all."""
     field = pb.WorkerInfoField
 
@@ -529,7 +531,7 @@ def _info(worker: Worker, fields: frozenset[int], now_ms: int) -> pb.WorkerInfo:
         if release and (int(release[1]), int(release[2])) >= (0, 3):
             info.storesAttributes = info.cachesPages = True
         if worker.holds_leases:
-            info.holdsLeases = True
+            info.holdsLeases, info.clusterId = True, cluster_id
     if wanted(field.NUM_VCPU):
         info.numVCpu = worker.vcpu_count
     return info

@@ -161,7 +161,7 @@ def handlers(parts: Parts) -> list[Handler]:
         master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms, files.may_know
     )
     of_blocks = BlockMasterClientService(
-        blocks, files.check_superuser, partial(files.check_file, bits=READ) if is_secure else None
+        blocks, files.check_superuser, partial(files.check_file, bits=READ) if is_secure else None, master.cluster_id
     )
     of_meta = handlers_of(meta_service.SERVICE, meta)
     auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX), stop_journal_to)

@@ -10,12 +10,12 @@ a thread can use it without a lock, and TCP alone paces a long reply.
     kind       subject                              reply
     GREETING   SaslMessage, as on a direct link     empty
     BLOCK      ReadRequest, whose range is ignored  the range; less of it at the end of the block
-    PATH       a path in UTF-8                      the file's status as text, and the range if that is cached there
+    PATH       cluster's id and a path, in UTF-8    the file's status as text, and the range if that is cached there
     STOP       none                                 none; ends the reply that is under way, if any, after a whole frame
 
 A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
 from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block and fits into
-one frame; a length of 0 asks for the status alone.
+one frame; a length of 0 asks for the status alone. The id of another cluster gets a MISS; an empty one matches any.
 
 The data of a frame consists of *runs*: the first has the length that the head names, and the others are spans. The head
 has the checksum that the first run continues, and the one at the end of each run. These are the checksums that a worker

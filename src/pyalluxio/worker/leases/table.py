@@ -66,6 +66,7 @@ class Head(Struct, array_like=True, gc=False):
     grant_key: bytes = b""
     grant_expires_ms: int = 0
     loss_count: int = 0
+    cluster_id: bytes = b""
 
 
 class Leased(Struct, array_like=True, gc=False):
@@ -133,15 +134,19 @@ class LeaseTable:
         self._send_notes()
         self._environment, self._socket = None, -1
 
-    def find(self, path: bytes, identity: Identity, flags: int) -> Leased | None:
+    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
-        flags  of a PATH in `read_frames`
+        subject, flags  of a PATH in `read_frames`
         """
-        if self._environment is None or len(path) > PATH_BYTES_MAX or path[:1] != b"/":
+        if self._environment is None:
             return None
         with self._environment.begin() as tx:
-            head, record, now_s = _decode_head(tx.get(HEAD)), tx.get(path), boot_time_s()
+            head = _decode_head(tx.get(HEAD))
+            path = subject.removeprefix(head.cluster_id)
+            if len(path) > PATH_BYTES_MAX or path[:1] != b"/":  # as after the id of another cluster
+                return None
+            record, now_s = tx.get(path), boot_time_s()
             if record is None or path.startswith(head.hidden):
                 self._note_miss("missed", path)
                 return None

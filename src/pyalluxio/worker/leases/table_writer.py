@@ -101,7 +101,7 @@ class TableWriter:
                 self._listings.append(
                     _Sweep(prefix, start, each.isRecursive, upto, each.mountId, asked_s + each.askedS)
                 )
-            self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs, loss_count)
+            self._head = Head(until_s, (), reply.grantKey, reply.grantExpiresMs, loss_count, reply.clusterId.encode())
             self._step(tx)
 
     def step(self) -> None:

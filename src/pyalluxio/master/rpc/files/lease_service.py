@@ -24,6 +24,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
+from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.inode_tree import inode_at, lookup
@@ -94,6 +95,8 @@ class LeaseService:
             ledger.join(holder := new_number(), arrived_s)
         else:
             raise ResourceExhausted(f"{HOLDERS_MAX} workers hold leases, which is the limit. Try again in a minute.")
+        with self._master.view() as context:
+            reply.clusterId = cluster_id(context)
         await fence.confirm()
         renewal = ledger.renew(holder, arrived_s)._replace(
             settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
