@@ -80,7 +80,7 @@ class FileInfo(NamedTuple):
     `length` of a directory is the number of its children. Times are milliseconds since the epoch; `ttl_ms` is -1
     when the path never expires; percentages are 0..100. `is_volatile`: its maximum age is too short to reuse it.
     In secure mode the `grant` of an opened file shows workers that this login may read it; no other one can use it.
-    `is_loaded`: it came from the under storage, and was not written through the cluster.
+    `loaded_id` is the `stable_id` of a path that came from the under storage, and otherwise 0.
     """
 
     file_id: int
@@ -118,16 +118,12 @@ class FileInfo(NamedTuple):
     xattr: Mapping[str, bytes] = _NOTHING
     is_volatile: bool = False
     grant: bytes = b""
-    is_loaded: bool = False
+    loaded_id: int = 0
 
     @property
     def stable_id(self) -> int:
-        """Like `file_id`, but an unchanged object at this path keeps it when the master forgets and reloads it."""
-        if not self.is_loaded:
-            return self.file_id
-        from pyalluxio.ufs.fingerprint import stable_id  # short commands do without that package
-
-        return stable_id(self.path, self.ufs_fingerprint, 0 if self.is_directory else self.length)
+        """Like `file_id`, but an unchanged object keeps it when the master forgets and reloads it."""
+        return self.loaded_id or self.file_id
 
     @property
     def has_id(self) -> bool:
@@ -313,7 +309,7 @@ def file_info(message: Any) -> FileInfo:
         {name: xattr[name] for name in xattr},
         message.isVolatile,
         message.grant,
-        message.isLoaded,
+        message.stableId,
     )
 
 

@@ -58,6 +58,7 @@ async def statuses_at(fs: PathCalls, path: str) -> AsyncIterator[FileInfo]:
     yield top
     if top.is_directory:
         wanted = options.list_status(fs._defaults_at(path), recursive=True, load_metadata_type="NEVER")
+        wanted.skipsForgotten = True
         async for page in fs._master.list_status(path, wanted):
             for status in page:
                 yield status

@@ -505,6 +505,7 @@ class LoadedEntry(Struct):
     """An inode is as its under storage has reported it; see `master/state/loaded.py`."""
 
     id: int
+    stable_id: int
 
 
 class ForgetEntry(Struct):

@@ -118,10 +118,11 @@ def is_same_content(text: str, other_text: str) -> bool:
     return one is not None and other is not None and one.content_hash is not None and one.matches_content(other)
 
 
-def stable_id(path: str, text: str, length_bytes: int) -> int:
-    """Return a number for a version of a stored file, or with "" and 0 for a directory; no inode has it as its id."""
+def stable_id(parent_id: int, name: str, text: str, length_bytes: int) -> int:
+    """Return a number for a name in a folder and a version of its file ("" and 0: a directory); no id is as large."""
     content_hash = text.partition("CONTENT_HASH|")[2].partition(" ")[0]
-    digest = blake2b(f"{length_bytes} {content_hash} {path}".encode(errors="surrogatepass"), digest_size=8).digest()
+    key = f"{parent_id} {length_bytes} {content_hash} {name}"
+    digest = blake2b(key.encode(errors="surrogatepass"), digest_size=8).digest()
     return 1 << 62 | int.from_bytes(digest) >> 3
 
 

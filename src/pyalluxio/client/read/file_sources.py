@@ -91,7 +91,7 @@ def has_other_content(opened: FileInfo, now: FileInfo) -> bool:
         return opened.length != now.length or not fingerprint.is_same_content(
             opened.ufs_fingerprint, now.ufs_fingerprint
         )
-    if opened.is_loaded and now.is_loaded and opened.file_id != now.file_id:  # the master may have forgotten it
+    if opened.loaded_id and now.loaded_id and opened.file_id != now.file_id:  # the master may have forgotten it
         return (opened.stable_id, opened.ufs_path, opened.block_size_bytes) != (
             now.stable_id,
             now.ufs_path,

@@ -76,7 +76,7 @@ class Attributes(Struct, array_like=True, gc=False):
             xattr,
             status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
             None if mask is None else status.mode >> 3 & 7,
-            status.stable_id if status.is_loaded else 0,
+            status.loaded_id,
         )
 
     @property

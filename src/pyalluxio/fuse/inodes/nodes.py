@@ -100,7 +100,6 @@ class Nodes:
         self._root_path = root_path
         self._prefixes: dict[Node, str] = {}  # until any directory loses its name
         self._by_id = {ROOT_ID: self.root}
-        self._by_inode: dict[int, Node] = {}  # those with a stable id
         self._ids = count(ROOT_ID + 1)
 
     def __len__(self) -> int:
@@ -180,11 +179,6 @@ class Nodes:
         """Return a new node at a name, in place of the one that was there."""
         node = self.restore(next(self._ids), attributes, known_s)
         self.move(node, parent, name)
-        if attributes.stable_id:
-            # The number follows from the path, and a node that was renamed has taken it along.
-            if (other := self._by_inode.get(node.inode)) is not None and self.find_path(other) is not None:
-                node.inode = inode_number(attributes.file_id)
-            self._by_inode[node.inode] = node
         return node
 
     def restore(self, node_id: int, attributes: Attributes, known_s: float) -> Node:
@@ -222,8 +216,6 @@ class Nodes:
         if node.lookups <= 0 and not node.handles:
             self.detach(node)
             del self._by_id[node_id]
-            if self._by_inode.get(node.inode) is node:
-                del self._by_inode[node.inode]
 
     def take_oldest(self, number: int) -> list[int]:
         """Return the ids of the oldest nodes, which count as the newest from now on."""

@@ -73,7 +73,7 @@ class Forgetting:
             )
         self._budget = conf.integer(BUDGET)
         if not self._budget and conf.enum("alluxio.user.file.metadata.load.type") == "NEVER":
-            self._budget = -1  # listings would not show forgotten files
+            self._budget = -1  # listings are not meant to ask the storage
         self.free_bytes: Callable[[], float] = lambda: math.inf
         self.forgotten_count = self.examined_count = 0
         master.settings.note_use = self.note_use

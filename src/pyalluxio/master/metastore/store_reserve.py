@@ -6,7 +6,8 @@ and these bytes are allocated: no other program can take them. When the reserve 
 full. The journal then refuses new changes, while those in progress still fit.
 
 The store also counts as full while its disk has less free space than half of the state. Deleting inodes needs that
-space, first for the journal and then for a smaller copy of the file.
+space, first for the journal and then for a smaller copy of the file. But a master may always use half of the space
+that it finds at its start, so that an upgrade does not stop its writes.
 
 A commit can still fail: on a standby, whose leader continues to write, and on a file system that copies on write. The
 pipeline handles that (its rule 8).
@@ -17,6 +18,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
+import math
 import os
 import shutil
 from collections.abc import Callable
@@ -55,6 +57,7 @@ class StoreReserve:
         self._report = report
         self.free_bytes = 0  # of the disk
         self._allocated_bytes = 0
+        self._spare_bytes_max: float | None = None
         self._is_full = False
 
     def committed(self) -> None:
@@ -99,6 +102,11 @@ class StoreReserve:
             with self._path.open("r+b", buffering=0) as file:
                 os.posix_fallocate(file.fileno(), start, end - start)
             self._allocated_bytes = end
-        spare_bytes = 0 if self._is_copying() and not self._is_full else self._live_bytes() // 2
+        wanted_bytes, room_bytes = self._live_bytes() // 2, max(0, self.free_bytes - STEP_BYTES)
+        if room_bytes >= 2 * wanted_bytes:
+            self._spare_bytes_max = math.inf
+        elif self._spare_bytes_max is None:
+            self._spare_bytes_max = room_bytes // 2
+        spare_bytes = 0 if self._is_copying() and not self._is_full else min(wanted_bytes, self._spare_bytes_max)
         if self.free_bytes < STEP_BYTES + spare_bytes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

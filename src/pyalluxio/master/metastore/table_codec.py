@@ -43,6 +43,7 @@ _SIGN = 1 << 63
 
 _INT = struct.Struct(">Q")
 _PAIR = struct.Struct(">QQ")
+_WITH_FLAG = struct.Struct(">Q?")
 _SIGNED = struct.Struct(">q")
 
 
@@ -283,7 +284,8 @@ CODECS: dict[str, Codec] = {
     tables.PUBLISHING.name: _FLAGS_BY_INT,
     tables.INTENTS.name: Codec(lambda key: _PAIR.pack(*key), _encode_flag, _decode_flag, _pair_of),
     tables.REPLICATION_LIMITED.name: _FLAGS_BY_INT,
-    tables.LOADED.name: _by_int(lambda value: bytes((value,)), lambda data: data == _FLAG),
+    tables.LOADED.name: _by_int(lambda value: _WITH_FLAG.pack(*value), _WITH_FLAG.unpack),
+    tables.MOVED_IDS.name: _FLAGS_BY_INT,
     tables.OPERATIONS.name: Codec(_signed_pair_key, lambda key, slot: _INT.pack(slot), _decode_int, _signed_pair_of),
     tables.OPERATION_RING.name: Codec(
         _INT.pack,

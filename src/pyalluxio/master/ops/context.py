@@ -155,7 +155,7 @@ class OpContext(ReadContext, kw_only=True):
         repeats_storage = loaded.repeats_storage(self.tx, entry.id)
         self.emit(entry)
         if repeats_storage:
-            self.emit(LoadedEntry(entry.id))
+            self.emit(LoadedEntry(entry.id, loaded.stable_id(self.tx, entry.id)))
 
     def remember(self, operation_id: OperationId | None, inode_id: int) -> None:
         """Record the id of an operation whose entries have no field for it, with an existing inode.

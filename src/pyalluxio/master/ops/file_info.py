@@ -12,10 +12,12 @@ from pyalluxio.ids import sequence_number
 from pyalluxio.journal.entries import PERSISTED, TtlAction
 from pyalluxio.master.ops import limits
 from pyalluxio.master.ops.context import BlockLocation, ReadContext
+from pyalluxio.master.state import loaded
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.mount_table import is_local
-from pyalluxio.master.state.tx import BLOCKS, LOADED
+from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.ufs import fingerprint
 
 
 class BlockStatus(Struct):
@@ -66,11 +68,17 @@ class FileInfo(Struct):
     replication_max: int
     xattr: dict[str, bytes] | None
     medium_types: tuple[str, ...]
-    is_loaded: bool = False
+    stable_id: int = 0
 
     @property
     def persisted(self) -> bool:
         return self.persistence_state == PERSISTED
+
+
+def new_stable_id(context: ReadContext, inode: Inode) -> int:
+    """Return the stable id that a stored path gets when it is loaded; see `state/loaded.py`."""
+    version = ("", 0) if inode.is_directory else (inode.ufs_fingerprint, inode.length_bytes)
+    return fingerprint.stable_id(loaded.stable_id(context.tx, inode.parent_id) or inode.parent_id, inode.name, *version)
 
 
 def info_of(context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> Any:
@@ -85,10 +93,10 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
     Raises:  SafeMode: the locations of its blocks are not known yet.
     """
     if inode.id == STAND_IN_ID:
-        is_loaded = True
+        stable_id = 0 if inode.parent_id == STAND_IN_ID else new_stable_id(context, inode)
     else:
         context.settings.note_use(inode.id)
-        is_loaded = context.tx.get(LOADED, inode.id) is not None
+        stable_id = loaded.stable_id(context.tx, inode.id)
     if exclude_mount_info:
         ufs_path, mount_id = "", 0
     else:
@@ -125,7 +133,7 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
             0,
             limits.shown(inode.xattr),
             inode.medium_types,
-            is_loaded,
+            stable_id,
         )
     blocks: list[BlockStatus] = []
     in_alluxio = in_memory = 100
@@ -166,7 +174,7 @@ def file_info(context: ReadContext, inode: Inode, path: str, *, exclude_mount_in
         inode.replication_max,
         limits.shown(inode.xattr),
         inode.medium_types,
-        is_loaded,
+        stable_id,
     )
 
 

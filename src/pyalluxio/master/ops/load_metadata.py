@@ -28,6 +28,7 @@ from pyalluxio.journal.entries import (
 from pyalluxio.master.ops import pin_quotas
 from pyalluxio.master.ops.checks import may
 from pyalluxio.master.ops.context import OpContext, ReadContext
+from pyalluxio.master.ops.file_info import new_stable_id
 from pyalluxio.master.ops.persist_done import persist_ancestors
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.stored_etag import ETAG, etag_of
@@ -38,7 +39,7 @@ from pyalluxio.master.state.inode import NO_PERSIST_JOB, NO_REPLICATION_MAX, NO_
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
 from pyalluxio.master.state.mount_table import MountInfo, join_uri
-from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.master.state.tx import BLOCKS, MOVED_IDS
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, is_reserved
 
 FILE_MODE = 0o644
@@ -247,7 +248,9 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
             pin_quotas.keep_if_allowed(context, path, inode_id, pin_quotas.pinner_below(context, parent))
     # Without a hash, a reader could not tell whether a file that is loaded again is the one that it has opened.
     if (status.is_directory or status.content_hash) and features.is_on(context.tx, features.Feature.FORGETTING):
-        context.emit(LoadedEntry(inode_id))
+        stable_id = new_stable_id(context, inode_of(context.tx, inode_id))
+        if not context.tx.get(MOVED_IDS, stable_id):
+            context.emit(LoadedEntry(inode_id, stable_id))
     return inode_of(context.tx, inode_id)
 
 

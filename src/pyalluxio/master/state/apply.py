@@ -49,7 +49,6 @@ from pyalluxio.master.state.tx import (
     JOBS,
     LEASES,
     LOAD_JOBS,
-    LOADED,
     MOUNTS,
     NEXT_SEQUENCE,
     OF_INODES,
@@ -187,7 +186,7 @@ def _delete_file(tx: Tx, entry: e.DeleteFileEntry, effects: list[Effect]) -> Non
 
 def _loaded(tx: Tx, entry: e.LoadedEntry, effects: list[Effect]) -> None:
     inode = inode_of(tx, entry.id)
-    loaded.mark(tx, inode, inode_of(tx, inode.parent_id))
+    loaded.mark(tx, inode, inode_of(tx, inode.parent_id), entry.stable_id)
 
 
 def _forget(tx: Tx, entry: e.ForgetEntry, effects: list[Effect]) -> None:
@@ -209,7 +208,7 @@ def _remove(tx: Tx, inode: Inode, effects: list[Effect]) -> Inode:
     parent = inode_of(tx, inode.parent_id).copy()
     parent.child_count -= 1
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) - 1)
-    tx.delete(LOADED, inode.id)
+    loaded.remove(tx, inode.id)
     indexes.remove(tx, inode, effects)
     return parent
 
@@ -266,6 +265,7 @@ def _update_inode(tx: Tx, entry: e.UpdateInodeEntry, effects: list[Effect]) -> N
         inode.acl = acls.from_entry(entry.acl)
     if entry.owner or entry.group or entry.mode is not None:
         inode.acl = acls.with_base(inode.acl, entry.owner or None, entry.group or None, entry.mode)
+        loaded.keep(tx, inode.id)
     if entry.ttl is not None:
         inode.ttl_ms = entry.ttl
     if entry.ttl_action is not None:
@@ -340,6 +340,7 @@ def _set_acl(tx: Tx, entry: e.SetAclEntry, effects: list[Effect]) -> None:
     if not inode.is_directory and any(item.is_default for item in entry.entries):
         raise InvariantViolated(f"Inode {entry.id} is a file and cannot have a default ACL.")
     inode.acl, inode.default_acl = acls.changed(inode.acl, inode.default_acl, entry.action, entry.entries)
+    loaded.keep(tx, inode.id)
     loaded.put(tx, inode)
 
 

@@ -5,6 +5,10 @@ all inodes through `put`, so no operation has to know this, and a new field coun
 operation that only copies news from the storage emits the entry again.
 
 Inodes without that entry stay: those that clients have created, those of older versions, and those from a backup.
+
+The entry also has the inode's stable id, which clients show as its inode number. It follows from that of its folder,
+its name and its version, so it is the same at the next loading, even if the folder was renamed. A renamed inode takes
+its own along; an equal object that appears at the old name then gets no entry.
 """
 
 from __future__ import annotations
@@ -14,12 +18,19 @@ from msgspec.structs import replace
 from pyalluxio.master.state import intents
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.intents import FORGOTTEN
-from pyalluxio.master.state.tx import INODES, LOADED, ReadTx, Tx
+from pyalluxio.master.state.tx import INODES, LOADED, MOVED_IDS, ReadTx, Tx
 
 
 def repeats_storage(tx: ReadTx, inode_id: int) -> bool:
     """Return whether an inode exists, and has nothing that its under storage lacks."""
-    return bool(tx.get(LOADED, inode_id))
+    row = tx.get(LOADED, inode_id)
+    return row is not None and row[1]
+
+
+def stable_id(tx: ReadTx, inode_id: int) -> int:
+    """Return the stable id of a loaded inode, and 0 for any other."""
+    row = tx.get(LOADED, inode_id)
+    return 0 if row is None else row[0]
 
 
 def has_forgotten(inode: Inode) -> bool:
@@ -30,16 +41,31 @@ def has_forgotten(inode: Inode) -> bool:
 def put(tx: Tx, inode: Inode) -> None:
     """Write a new or changed inode."""
     before = tx.get(INODES, inode.id)
-    if before is not None and _lasting(before) != _lasting(inode) and tx.get(LOADED, inode.id):
-        tx.put(LOADED, inode.id, False)
+    if before is not None and _lasting(before) != _lasting(inode):
+        keep(tx, inode.id)
+        if (before.parent_id, before.name) != (inode.parent_id, inode.name) and (number := stable_id(tx, inode.id)):
+            tx.put(MOVED_IDS, number, True)
     tx.put(INODES, inode.id, inode)
 
 
-def mark(tx: Tx, inode: Inode, parent: Inode) -> None:
+def keep(tx: Tx, inode_id: int) -> None:
+    """Record that an inode has something of its own. Permissions that were set count even if they were the same."""
+    if repeats_storage(tx, inode_id):
+        tx.put(LOADED, inode_id, (stable_id(tx, inode_id), False))
+
+
+def remove(tx: Tx, inode_id: int) -> None:
+    """Delete the rows of an inode that is gone."""
+    if number := stable_id(tx, inode_id):
+        tx.delete(LOADED, inode_id)
+        tx.delete(MOVED_IDS, number)
+
+
+def mark(tx: Tx, inode: Inode, parent: Inode, number: int) -> None:
     """Record that an inode was made from the storage's status. Its pin or TTL is from its folder or the request."""
     if inode.is_directory and has_forgotten(parent) and tx.get(LOADED, inode.id) is None:
         put(tx, with_forgotten(inode))  # it may have been here before, with children
-    tx.put(LOADED, inode.id, not inode.pinned and inode.ttl_ms == NO_TTL)
+    tx.put(LOADED, inode.id, (number, not inode.pinned and inode.ttl_ms == NO_TTL))
 
 
 def with_forgotten(directory: Inode) -> Inode:

@@ -43,7 +43,9 @@ PUBLISHING: Table[int, bool] = Table("publishing")  # file ids with a temporary 
 PUBLICATIONS: Table[tuple[int, int], PublicationEntry] = Table("publications")  # open ones, by file id and number
 INTENTS: Table[tuple[int, int], bool] = Table("intents")  # (inode id, number): begun and not ended
 REPLICATION_LIMITED: Table[int, bool] = Table("replication_limited")
-LOADED: Table[int, bool] = Table("loaded")  # id of a loaded inode -> whether it still only repeats the storage
+# The id of a loaded inode -> its stable id, and whether it still only repeats the storage.
+LOADED: Table[int, tuple[int, bool]] = Table("loaded")
+MOVED_IDS: Table[int, bool] = Table("moved_ids")  # the stable ids of loaded inodes that were renamed
 OPERATIONS: Table[tuple[int, int], int] = Table("operations")  # operation id -> its slot in the ring
 OPERATION_RING: Table[int, tuple[int, int]] = Table("operation_ring")  # slot -> operation id
 PATH_PROPERTIES: Table[str, dict[str, str]] = Table("path_properties")
@@ -73,6 +75,7 @@ TABLES: tuple[Table[Any, Any], ...] = (
     INTENTS,
     REPLICATION_LIMITED,
     LOADED,
+    MOVED_IDS,
     OPERATIONS,
     OPERATION_RING,
     PATH_PROPERTIES,
@@ -100,6 +103,7 @@ OF_INODES: tuple[Table[Any, Any], ...] = (
     INTENTS,
     REPLICATION_LIMITED,
     LOADED,
+    MOVED_IDS,
 )
 
 # Keys of COUNTERS and TEXTS.

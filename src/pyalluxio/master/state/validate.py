@@ -17,6 +17,7 @@ from pyalluxio.master.state.tx import (
     INODES,
     INTENTS,
     LOADED,
+    MOVED_IDS,
     OPERATION_RING,
     OPERATIONS,
     PINNED,
@@ -69,7 +70,9 @@ def validate(tx: ReadTx) -> None:
         _check(intents.key_of(number) in (begun or ()), f"inode {inode_id} lacks its intent {number:x}")
     limited = {inode.id for inode in files if inode.replication_max != NO_REPLICATION_MAX}
     _check({key for key, _ in tx.scan(REPLICATION_LIMITED)} >= limited, "the replication-limited table is wrong")
-    for inode_id, repeats_storage in tx.scan(LOADED):
+    kept_ids = {stable_id for _, (stable_id, repeats_storage) in tx.scan(LOADED) if not repeats_storage}
+    _check({key for key, _ in tx.scan(MOVED_IDS)} <= kept_ids, "a moved stable id has no lasting inode")
+    for inode_id, (_, repeats_storage) in tx.scan(LOADED):
         _check(inode_id in inodes, f"the loaded inode {inode_id} is missing")
         is_stored = inodes[inode_id].persistence_state == PERSISTED
         _check(is_stored or not repeats_storage, f"inode {inode_id} may be forgotten, and is not persisted")

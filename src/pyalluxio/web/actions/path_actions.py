@@ -55,7 +55,7 @@ async def delete(calls: OwnCalls, path: str, call: Call) -> str:
 
 async def persist(calls: OwnCalls, path: str, call: Call) -> str:
     """Start to persist the files at or below a path that are not in the under storage yet."""
-    options = pb.ListStatusPOptions(recursive=True, loadMetadataType=pb.LoadMetadataPType.NEVER)
+    options = pb.ListStatusPOptions(recursive=True, loadMetadataType=pb.LoadMetadataPType.NEVER, skipsForgotten=True)
     waiting: list[str] = []
 
     def take(response: pb.ListStatusPResponse) -> bool:

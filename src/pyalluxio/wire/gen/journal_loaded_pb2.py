@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'pyalluxio/wire/gen/journal_loaded.proto\x12\x15\x61lluxio.proto.journal\"\x19\n\x0bLoadedEntry\x12\n\n\x02id\x18\x01 \x01(\x03\"\x19\n\x0b\x46orgetEntry\x12\n\n\x02id\x18\x01 \x01(\x03')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\'pyalluxio/wire/gen/journal_loaded.proto\x12\x15\x61lluxio.proto.journal\",\n\x0bLoadedEntry\x12\n\n\x02id\x18\x01 \x01(\x03\x12\x11\n\tstable_id\x18\x02 \x01(\x03\"\x19\n\x0b\x46orgetEntry\x12\n\n\x02id\x18\x01 \x01(\x03')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -23,7 +23,7 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.journal_
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_LOADEDENTRY']._serialized_start=66
-  _globals['_LOADEDENTRY']._serialized_end=91
-  _globals['_FORGETENTRY']._serialized_start=93
-  _globals['_FORGETENTRY']._serialized_end=118
+  _globals['_LOADEDENTRY']._serialized_end=110
+  _globals['_FORGETENTRY']._serialized_start=112
+  _globals['_FORGETENTRY']._serialized_end=137
 # @@protoc_insertion_point(module_scope)

@@ -6,13 +6,15 @@ import asyncio
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from pyalluxio.client.file_info import file_info
 from pyalluxio.client.read.file_sources import has_other_content
-from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, DiskFull, FileAlreadyExists, FileDoesNotExist
+from pyalluxio.errors import AlluxioError, DirectoryNotEmpty, DiskFull, FileAlreadyExists, FileDoesNotExist, Unavailable
 from pyalluxio.fsspec.details import details_of, version_of
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Nodes
@@ -25,6 +27,7 @@ from pyalluxio.master.state import apply, backup, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import descendants, inode, inode_at
 from pyalluxio.master.state.tx import BLOCKS, LOADED
+from pyalluxio.proxy.s3 import deleting
 from pyalluxio.ufs.attributes import AS_OF, CONTENT_TYPE
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.master_harness import CACHE_THROUGH, DAY_MS, MUST_CACHE, Harness, settle
@@ -327,8 +330,6 @@ async def test_unchanged_object_keeps_its_numbers_and_old_id_replaces_nothing() 
             assert (number(new) == number(old)) == is_same
             assert Attributes.of(old).is_same_file(Attributes.of(new)) == is_same
             assert has_other_content(old, new) != is_same
-        nodes.move(moved := nodes.root.children["d"], nodes.root, "moved")
-        assert number(before[0]) != moved.inode
         with pytest.raises(AlluxioError, match="no longer|replaced"):
             await cluster.create("/d/b", ifFileId=before[2].file_id, hiddenUntilComplete=True)
 
@@ -369,3 +370,98 @@ async def test_full_disk_takes_deletions_and_forgetting_but_nothing_beside_them(
         await keep_creating("first")
         await asyncio.gather(cluster.delete("/d/e", recursive=True, alluxioOnly=True), *map(keep_creating, "uvw"))
         assert await wait(cluster) == []
+
+
+async def test_mode_that_was_set_stays_even_if_the_bucket_has_the_same() -> None:
+    """New options of the mount point would open the file."""
+    async with listed(MemoryBucket()) as cluster:
+        await cluster.mount("/m", MemoryBucket(["f"]).uri)
+        await cluster.set("/m/f", mode=0o755)
+        await wait(cluster)
+        await cluster.call("update_mount", messages.UpdateMountPRequest(alluxioPath="/m", options={"shared": True}))
+        assert (await cluster.status("/m/f")).mode == 0o755
+
+
+@with_each_age
+@pytest.mark.parametrize("is_sorted", [False, True])
+@pytest.mark.parametrize("with_ids", [False, True])
+async def test_listing_that_loads_nothing_new_shows_forgotten_files(age: str, is_sorted: bool, with_ids: bool) -> None:
+    """Engines list with NEVER after `fs loadMetadata`, and would silently read half a table."""
+    bucket = MemoryBucket(KEYS, is_sorted=is_sorted, page_keys=2)
+    async with listed(bucket, age) as cluster:
+        for path, recursive, expected in (("/", True, ALL), ("/d", False, ALL[1:4]), ("/d/a", False, ["/d/a"])):
+            assert await wait(cluster) == []
+            found = await cluster.names(path, recursive=recursive, load=messages.NEVER, withoutIds=not with_ids)
+            assert found == expected
+        await wait(cluster)
+        bucket.taken()
+        assert await cluster.names("/", recursive=True, load=messages.NEVER, skipsForgotten=True) == []
+        assert bucket.taken() == []
+
+
+async def test_numbers_go_with_a_rename_and_are_not_given_twice() -> None:
+    """`tail -F`, `du` and `cp` tell files apart by their inode numbers."""
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket) as cluster:
+
+        async def numbers(*paths: str) -> list[int]:
+            return [file_info(await cluster.status(path, interval_ms=0)).stable_id for path in paths]
+
+        before, stored = await numbers(*ALL), dict(bucket.objects)
+        await cluster.rename("/d", "/m")
+        await cluster.rename("/m/a", "/a")
+        moved = "/m", "/a", "/m/b", "/m/e", "/m/e/c"
+        assert await numbers(*moved) == before
+        assert await wait(cluster) == ["/a", "/m"]
+        assert [file_info(each).stable_id for each in await cluster.infos("/m", withoutIds=True)] == before[2:4]
+        assert await numbers(*moved) == before
+        for key, like in (*zip(KEYS, KEYS, strict=True), ("m/a", "d/a")):
+            bucket.store(key)
+            bucket.objects[key] = replace(stored[like], key=key)
+        assert len(set(await numbers(*moved, *ALL, "/m/a"))) == 11
+        await cluster.delete("/a")
+
+
+async def test_owner_of_a_folder_cannot_drop_the_acl_of_forgotten_files() -> None:
+    bucket = MemoryBucket(["top/d/"])
+    async with listed(bucket) as cluster:
+        cluster.master.file_system.settings.is_secure = True
+        await cluster.set("/top", owner="ann", mode=0o700, recursive=True)
+        await set_acl(cluster, "/top/d", is_default=True)
+        bucket.store("top/d/f")
+        assert (await cluster.status("/top/d/f", interval_ms=0)).mode == 0o700
+        assert await wait(cluster) == ["/top", "/top/d"]
+        with pytest.raises(AlluxioError, match="may not drop"):
+            await cluster.delete("/top/d", recursive=True, alluxioOnly=True, user="ann")
+
+
+async def test_cached_files_can_be_pinned_during_an_outage() -> None:
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket, "1day") as cluster:
+        await cluster.worker(block_ids=(await cluster.status("/d/a")).blockIds)
+        await wait(cluster)
+        bucket.is_away = True
+        await cluster.set("/d", pinned=True)
+        assert (await cluster.status("/d/a")).pinned
+
+
+async def test_endpoint_does_not_acknowledge_a_deletion_whose_id_has_expired() -> None:
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket) as cluster:
+        periods = [8, 0]
+
+        async def status(path: str, **_: Any) -> Any:
+            return file_info(await cluster.status(path))
+
+        async def delete(path: str, file_id: int, **_: Any) -> None:
+            await wait(cluster, periods.pop(0))
+            await cluster.delete(path, fileId=file_id)
+
+        settings = SimpleNamespace(deletes_stored=True)
+        request: Any = SimpleNamespace(status=status, fs=SimpleNamespace(delete=delete), settings=settings)
+        address: Any = SimpleNamespace(path="/d/a", is_folder=False)
+        with pytest.raises(Unavailable, match="try again"):
+            await deleting._delete(request, address, None)
+        assert "d/a" in bucket.objects
+        assert await deleting._delete(request, address, None) == "/d/a"
+        assert "d/a" not in bucket.objects

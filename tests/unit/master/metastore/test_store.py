@@ -7,6 +7,7 @@ import resource
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import lmdb
@@ -15,6 +16,7 @@ import pytest
 from pyalluxio.errors import InvariantViolated
 from pyalluxio.master.metastore.store import READERS_MAX, LmdbStore, LmdbTx
 from pyalluxio.master.metastore.store_marker import StoreMarker, Trust
+from pyalluxio.master.metastore.store_reserve import StoreReserve
 from pyalluxio.master.state.mount_table import MountInfo, MountTable
 from pyalluxio.master.state.tx import BLOCKS, COUNTERS, EDGES, INODES, MOUNTS, TEXTS, StoreFailed
 from tests.support.master.inodes import inode
@@ -316,3 +318,18 @@ def test_the_writer_starts_from_the_committed_state(tmp_path: Path) -> None:
     store.replace((tmp_path / "data.mdb").unlink)
     assert seen() == (None, None, None)
     store.close()
+
+
+@pytest.mark.parametrize(("first_mb", "floor_mb"), [(5000, 504), (304, 154)])
+def test_growth_stops_early_but_not_by_a_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, first_mb: int, floor_mb: int
+) -> None:
+    """Version 0.3 took writes with less free space than half of the state."""
+    (path := tmp_path / "data.mdb").touch()
+    usage, reports = SimpleNamespace(free=0), list[str]()
+    monkeypatch.setattr("shutil.disk_usage", lambda _: usage)
+    reserve = StoreReserve(path, int, reports.append, lambda: 1000 << 20)
+    for free_mb in (first_mb, floor_mb, floor_mb - 1):
+        usage.free = free_mb << 20
+        reserve.refill()
+        assert len(reports) == (free_mb < floor_mb)

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AccessDenied, DirectoryNotEmpty, FileAlreadyExists, StorageUnavailable
+from pyalluxio.errors import AccessDenied, AlluxioError, DirectoryNotEmpty, FileAlreadyExists, StorageUnavailable
 from pyalluxio.master.namespace.freshness import sync_times
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from tests.support.master.listing_calls import batch, keys, length, tree_of
-from tests.support.master.master_harness import Harness
+from tests.support.master.master_harness import MUST_CACHE, Disk, Harness
 from tests.support.master.memory_bucket import MemoryBucket, methods
 from tests.support.scale import rounds
 from tests.support.waiting import until
@@ -295,3 +295,85 @@ async def test_a_listing_can_begin_in_a_folder_that_was_a_file(with_ids: bool, a
         bucket.store("c/f")
         master.clock.ms += 60_000
         assert list(await keys(master, "/", after=after)) == [at for at in ("c/", "c/f") if at > after]
+
+
+# --- changes of objects that were listed, and whose pages are gone -------------------------------------------------
+
+
+@each_age
+async def test_a_folder_that_only_looks_empty_is_not_deleted(age: str) -> None:
+    """After one failed LIST, an unchecked `rmdir` deleted all its objects."""
+    bucket = MemoryBucket(["d/f", "d/e/g"])
+    async with bucket.disk(**{MAX_AGE: age, CACHE_SIZE: "0"}).master() as master:
+        await names(master, "/d")
+        bucket.taken()
+        bucket.on_request = lambda: setattr(bucket, "is_away", len(bucket.requests) == 1)
+        with pytest.raises(AlluxioError):
+            await master.delete("/d", unchecked=True)
+        assert {"d/f", "d/e/g"} <= bucket.objects.keys()
+
+
+@each_age
+async def test_a_recursive_chmod_does_not_leave_files_out_during_an_outage(age: str) -> None:
+    bucket = MemoryBucket(["d/f"])
+    async with bucket.disk(**{MAX_AGE: age, CACHE_SIZE: "0"}).master() as master:
+        await names(master, "/d")
+        bucket.is_away = True
+        with pytest.raises(StorageUnavailable):
+            await master.set("/d", mode=0o700, recursive=True)
+
+
+@each_age
+async def test_a_folder_that_is_only_cached_needs_no_bucket(age: str) -> None:
+    bucket = MemoryBucket(["d/f"])
+    async with bucket.disk(**{MAX_AGE: age}).master() as master:
+        await master.status("/d")
+        await master.mkdir("/d/own", write_type=MUST_CACHE)
+        bucket.is_away = True
+        await master.set("/d/own", mode=0o700, recursive=True)
+        await master.delete("/d/own", recursive=True)
+
+
+@each_age
+async def test_a_recursive_chmod_reaches_a_bucket_below_another_storage(age: str) -> None:
+    bucket = MemoryBucket(["d/f"])
+    async with Disk(**{CACHE_SIZE: "0"}).master() as master:
+        await master.mkdir("/mnt")
+        await master.mount("/mnt/b", bucket.uri, properties={MAX_AGE: age})
+        await names(master, "/mnt", recursive=True)
+        await master.set("/mnt", mode=0o700, recursive=True)
+        assert (await master.status("/mnt/b/d/f")).mode == 0o700
+
+
+@pytest.mark.parametrize("by_deletion", [False, True])
+async def test_a_folder_that_is_declared_complete_keeps_its_listed_files(by_deletion: bool) -> None:
+    """Official shells send that option with every `rm --alluxioOnly`."""
+    async with MemoryBucket(["d/f", "d/g"]).disk(**{MAX_AGE: "immutable"}).master() as master:
+        await names(master, "/d")
+        if by_deletion:
+            await master.delete("/d/f", alluxioOnly=True, syncParentNextTime=False)
+        else:
+            await master.set("/d", directChildrenLoaded=True)
+        assert "/d/g" in await names(master, "/d")
+
+
+@each_age
+async def test_a_folder_with_listed_files_is_not_dropped_as_an_empty_one(age: str) -> None:
+    """Its mode would be lost."""
+    async with MemoryBucket(["d/f"]).disk(**{MAX_AGE: age}).master() as master:
+        await master.set("/d", mode=0o700)
+        await names(master, "/d")
+        with pytest.raises(DirectoryNotEmpty):
+            await master.delete("/d", alluxioOnly=True)
+
+
+@each_age
+@pytest.mark.parametrize("cache_size", ["0", "1MB"])
+async def test_a_listed_folder_takes_mounts_and_their_pages_end_with_them(age: str, cache_size: str) -> None:
+    async with MemoryBucket(["d/f"]).disk(**{MAX_AGE: age, CACHE_SIZE: cache_size}).master() as master:
+        await names(master, "/")
+        for key in ("first", "second"):
+            await master.mount("/d/m", MemoryBucket([key]).uri)
+            assert await names(master, "/d", recursive=True) == ["/d/f", "/d/m", f"/d/m/{key}"]
+            await master.unmount("/d/m")
+            assert not await master.exists(f"/d/m/{key}")

@@ -35,8 +35,9 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.ops.ufs_steps import StalePlan
-from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode import STAND_IN_ID, Inode
 from pyalluxio.master.state.inode_tree import children, inode_at, lookup
+from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.interface import PAGE_ENTRIES
@@ -82,6 +83,7 @@ class Listing(Children):
     with_ids   every entry gets an inode
     counts     the caller shows the number of children of the directories that it enters
     is_forced  the storage is asked for new names even where answers never expire
+    skips_forgotten  under the load type NEVER, which otherwise lists the folders that have forgotten children
     """
 
     def __init__(
@@ -95,6 +97,7 @@ class Listing(Children):
         with_ids: bool,
         counts: bool = True,
         is_forced: bool = False,
+        skips_forgotten: bool = False,
     ) -> None:
         self._master = master
         self._metadata = metadata
@@ -105,6 +108,7 @@ class Listing(Children):
         self._descendants = Descendants.ALL if recursive else Descendants.ONE
         self._with_ids = with_ids
         self._counts = counts
+        self._skips_forgotten = skips_forgotten
         self._is_forced = is_forced or wanted.loading is Loading.ALWAYS
         self._began_s = self._revalidation.now_s()
         self._trees: dict[str, _Tree] = {}
@@ -142,7 +146,7 @@ class Listing(Children):
                 metadata.bear(error, path, wanted, Descendants.NONE)
         with self._master.view() as context:
             is_missing = lookup(context.tx, path).inode is None
-        if is_missing and wanted.loading is not Loading.NEVER:
+        if is_missing and (wanted.loading is not Loading.NEVER or metadata.may_be_forgotten(path)):
             await metadata.load_missing(path, wanted, even_if_absent=wanted.loading is Loading.ALWAYS)
 
     def _tree_of(self, context: ReadContext, directory: str, mount: MountInfo) -> _Tree:
@@ -154,8 +158,7 @@ class Listing(Children):
             only_new = ages is IMMUTABLE and not self._revalidation.is_due(
                 context, path, self.wanted, self._descendants
             )
-            is_asked = not (only_new and self.wanted.loading is Loading.NEVER)
-            has_pages = is_asked and self._revalidation.lists_pages(path)
+            has_pages = self._revalidation.lists_pages(path)
             is_forced = self._is_forced and ages.is_interval
             tree = self._trees[path] = _Tree(path, top, mount.mount_id, ages, has_pages, only_new, is_forced)
         return tree
@@ -237,8 +240,12 @@ class Listing(Children):
         """Return whether the namespace alone answers for a folder."""
         if not tree.only_new:
             return False
+        if self.wanted.loading is Loading.NEVER and (
+            self._skips_forgotten or not (has_forgotten(folder.inode) or folder.inode.id == STAND_IN_ID)
+        ):
+            return True
         is_loaded = folder.inode.direct_children_loaded and not tree.is_forced
-        return is_loaded or tree.is_synced or self.wanted.loading is Loading.NEVER or folder.path in self._loaded
+        return is_loaded or tree.is_synced or folder.path in self._loaded
 
     def _segment(self, context: ReadContext, tree: _Tree, folder: Folder, after: str, *, loads: bool) -> Segment | None:
         """Return the page behind a position in a folder; None if the namespace alone answers. Raises Unlisted."""

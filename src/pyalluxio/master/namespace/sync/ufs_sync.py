@@ -20,7 +20,7 @@ from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.ids import SEQUENCE_MAX, sequence_number
-from pyalluxio.journal.entries import DeleteFileEntry, Entry, RenameEntry
+from pyalluxio.journal.entries import PERSISTED, DeleteFileEntry, Entry, RenameEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -760,10 +760,15 @@ class Metadata:
                 self.bear(error, path, wanted, Descendants.NONE)  # the listing's answer is young enough
         return is_answered
 
-    async def access_existing(self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True) -> None:
+    async def access_existing(
+        self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True, is_inherited: bool = False
+    ) -> None:
         """Compare the path if due, for an operation that fails if the path does not exist.
 
-        Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent.
+        is_inherited  paths that are loaded later get the change from their folder, so an outage need not stop it
+
+        Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent; or its
+                  `descendants` may lack objects that were forgotten or only listed.
         """
         is_answered = await self._access(path, wanted, descendants, lists=lists)
         # A listing may have shown objects whose page is no longer kept, and whose answers do not expire.
@@ -771,11 +776,21 @@ class Metadata:
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
-        if lists:
-            await self._bring_back_below(path, descendants)
-        if lists and descendants and is_answered is None and self.revalidation.lists_pages(path):
-            with suppress(InvalidPath):
-                await self.load_children(path, wanted, recursive=descendants is Descendants.ALL, always=False)
+        if not (lists and descendants) or (is_inherited and (is_answered is False or self._health(path).is_away)):
+            return
+        await self._bring_back_below(path, descendants)
+        if not is_answered:
+            await self._load_objects(path, wanted, recursive=descendants is Descendants.ALL)
+
+    async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:
+        """Load what a listing may have shown below a path without loading it. Raises like `load_children`."""
+        for top in (path, *(self._mounts_below(path) if recursive else ())):
+            with self._master.view() as context:
+                inode = inode_at(context.tx, top)
+            # Every listing loads the objects in a directory that is not persisted.
+            if inode is not None and inode.persistence_state == PERSISTED and self.revalidation.lists_pages(top):
+                with suppress(InvalidPath):
+                    await self.load_children(top, wanted, recursive=recursive, always=False)
 
     def may_be_object(self, path: str) -> bool:
         """Return whether a path has no inode, and is in a bucket that has not been seen to lack it."""

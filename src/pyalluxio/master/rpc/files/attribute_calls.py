@@ -48,7 +48,10 @@ class AttributeCalls:
             return messages.SetAttributePResponse()
         reaches_down = wanted.recursive or wanted.pinned is not None
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
-        await self._metadata.access_existing(path, requests.metadata_wanted(common), descendants, lists=reaches_down)
+        is_pin = wanted.pinned is not None and not wanted.changes_permissions
+        await self._metadata.access_existing(
+            path, requests.metadata_wanted(common), descendants, lists=reaches_down, is_inherited=is_pin
+        )
         if wanted.ttl_ms is not None or wanted.ttl_action is not None:
             with self._master.view(call.user) as context:
                 loads_tree = needs_whole_tree(context, wanted)
@@ -70,6 +73,8 @@ class AttributeCalls:
         """Return how far below a folder its change matters to forgotten paths, even if it is not recursive."""
         if request.replicates:
             return Descendants.ALL
+        if request.direct_children_loaded:
+            return Descendants.ONE
         if request.owner and self._master.settings.is_secure:  # the owner decides which files get the default ACL
             with self._master.view() as context:
                 inode = inode_at(context.tx, request.path)

@@ -53,8 +53,8 @@ def file_info_message(info: FileInfo) -> Any:
     message.inAlluxioPercentage = info.in_alluxio_percentage
     message.inMemoryPercentage = info.in_memory_percentage
     message.ufsFingerprint = info.ufs_fingerprint
-    if info.is_loaded:
-        message.isLoaded = True
+    if info.stable_id:
+        message.stableId = info.stable_id
     if info.block_ids:
         message.blockIds.extend(info.block_ids)
     for block in info.blocks:

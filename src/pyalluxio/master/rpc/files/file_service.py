@@ -33,6 +33,7 @@ from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
 from pyalluxio.master.ops import (
+    checks,
     create_file,
     create_protocol,
     create_small_file,
@@ -60,7 +61,7 @@ from pyalluxio.master.rpc.files.read_calls import ReadCalls
 from pyalluxio.master.rpc.files.sync_calls import SyncCalls
 from pyalluxio.master.rpc.files.writers import Writers
 from pyalluxio.master.state import features
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -356,8 +357,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if is_awaited and not self._master.is_done(wanted.operation_id):
             raise DirectoryNotEmpty(f'A file is being written in "{wanted.path}": wait for it, or delete recursively.')
         if wanted.alluxio_only:
-            await self._metadata.bring_back(wanted.path)
-            self._metadata.dropping(wanted.path)
+            await self._prepare_drop(call.user, wanted)
         elif file_id is None:
             await self._master.published.until_looked_up(wanted.path)
             await self._sync_deleted(request, wanted)
@@ -376,6 +376,21 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if left is not None:  # the loser of a race reads the winner's file next
             await self._publications.compare(left)
         return messages.DeletePResponse()
+
+    async def _prepare_drop(self, user: str, deletion: DeleteRequest) -> None:
+        """Load what the checks need of a path that stays in the storage, and no more: the disk may be full."""
+        metadata, path = self._metadata, deletion.path
+        await metadata.bring_back(path)
+        with self._master.view(user) as context:
+            inode, is_strict = inode_at(context.tx, path), checks.is_strict(context)
+        if inode is not None and inode.is_directory:
+            if deletion.recursive and is_strict:  # files of other users may owe their ACLs to this folder
+                await metadata.bring_back(path, Descendants.ALL)
+            elif not (deletion.recursive or inode.child_count):
+                await metadata.bring_back(path, Descendants.ONE)
+        if deletion.sync_parent_next_time is False and metadata.revalidation.lists_pages(path):
+            deletion.sync_parent_next_time = None  # its folder would count as complete without its listed objects
+        metadata.dropping(path)
 
     def _left_by(self, file_id: int, deletion: DeleteRequest) -> str | None:
         """Return the path to compare with the storage once an unfinished file is deleted, if it may have changed."""
@@ -403,6 +418,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         # The deletion of a folder's key only depends on whether the folder has any content.
         lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
         await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists)
+        if wanted.unanswered and not deletion.recursive:
+            deletion.unchecked = False  # the folder may only look empty
 
     async def _load_unchecked(self, user: str, deletion: DeleteRequest) -> None:
         """Load a tree that is to be deleted unchecked, if its caller may only delete what permissions allow."""

@@ -48,6 +48,7 @@ class MountCalls:
         if self._master.is_done(wanted.operation_id):
             return messages.MountPResponse()
         await self._metadata.access(paths.parent(wanted.path), Wanted(), Descendants.ONE, lists=False)
+        await self._metadata.load_parent(wanted.path)
         operation = Operation(mount.plan, mount.run, is_long=True)
         await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
         self._metadata.absent.forget(wanted.path)

@@ -347,6 +347,7 @@ class ReadCalls:
             *(self._master, self._metadata, request.path, _wanted(options)),
             recursive=request.recursive,
             with_ids=request.with_ids,
+            skips_forgotten=options.skipsForgotten,
             is_forced=request.recursive and options.disableAreDescendantsLoadedCheck,
         )
 
