@@ -279,10 +279,12 @@ async def test_expiry_of_a_folder_includes_its_forgotten_files() -> None:
     async with listed(bucket) as cluster:
         await wait(cluster)
         await cluster.set("/d", commonOptions={"ttl": 1000, "ttlAction": "DELETE"})
-        assert await wait(cluster) == ["/d"]
+        assert await wait(cluster) == ALL
+        bucket.store("d/never-shown")
         master = cluster.master
         await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
         assert not bucket.objects.keys() & set(KEYS)
+        assert "d/never-shown" in bucket.objects
 
 
 async def test_id_lasts_the_grace_period_also_over_a_fail_over() -> None:

@@ -332,6 +332,7 @@ async def test_a_folder_that_is_only_cached_needs_no_bucket(age: str) -> None:
         bucket.is_away = True
         await master.set("/d/own", mode=0o700, recursive=True)
         await master.delete("/d/own", recursive=True)
+        assert inode_count(master) == 2
 
 
 @each_age
@@ -377,3 +378,18 @@ async def test_a_listed_folder_takes_mounts_and_their_pages_end_with_them(age: s
             assert await names(master, "/d", recursive=True) == ["/d/f", "/d/m", f"/d/m/{key}"]
             await master.unmount("/d/m")
             assert not await master.exists(f"/d/m/{key}")
+
+
+@pytest.mark.parametrize("cache_size", ["0", "1MB"])
+async def test_a_recursive_deletion_keeps_objects_that_were_never_shown(cache_size: str) -> None:
+    bucket = MemoryBucket(["d/f", "d/theirs/g", "d-1/h"])
+    async with bucket.disk(**{MAX_AGE: "immutable", CACHE_SIZE: cache_size}).master() as master:
+        await names(master, "/d")
+        for path in ("/d-1", "/d"):
+            with pytest.raises(AlluxioError, match="files unknown here"):
+                await master.delete(path, recursive=True)
+        assert sorted(key for key in bucket.objects if key[-1] != "/") == ["d-1/h", "d/theirs/g"]
+        await names(master, "/d", recursive=True)
+        await master.rename("/d", "/m")
+        await master.delete("/m", recursive=True)
+        assert list(bucket.objects) == ["d-1/h"]

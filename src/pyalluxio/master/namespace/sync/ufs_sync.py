@@ -28,6 +28,7 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.freshness.shown_folders import ShownFolders
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
@@ -47,7 +48,7 @@ from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
 
-__all__ = ["FirstSync", "Metadata", "StorageFailed", "SyncCounts", "Wanted"]
+__all__ = ["FirstSync", "Metadata", "Needs", "StorageFailed", "SyncCounts", "Wanted"]
 
 log = logging.getLogger(__name__)
 
@@ -58,6 +59,14 @@ class FirstSync(Enum):
     SKIPPED = "skipped"
     RUNNING = "running"
     DONE = "done"
+
+
+class Needs(Enum):
+    """Which objects without inodes a change of a tree has to reach."""
+
+    ALL = "all"
+    AVAILABLE = "all, except during an outage: those that are loaded later get the change from their folder"
+    SHOWN = "only those that the cluster may have shown"
 
 
 class SyncCounts(Struct):
@@ -102,6 +111,7 @@ class Metadata:
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
         self.absent = AbsentPaths(capacity)
         self._known = KnownNames(capacity)
+        self.shown = ShownFolders(capacity)
         self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
@@ -125,6 +135,7 @@ class Metadata:
             task.cancel()
         self.absent.clear()
         self._known.clear()
+        self.shown.clear()
         self.times.clear()
         self.revalidation.reset()
         self._master.clashes.clear()
@@ -161,6 +172,8 @@ class Metadata:
             if isinstance(entry, (DeleteFileEntry, RenameEntry)) and entry.path and not paths.is_temporary(entry.path):
                 is_directory = sequence_number(entry.id) != SEQUENCE_MAX
                 self.times.removed(entry.path, self._master.clock.monotonic_s(), is_directory=is_directory)
+                if is_directory:
+                    self.shown.move(entry.path, entry.new_path if isinstance(entry, RenameEntry) else None)
                 if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
                     self.forget(entry.new_path)  # a directory has brought its unloaded objects
 
@@ -761,11 +774,9 @@ class Metadata:
         return is_answered
 
     async def access_existing(
-        self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True, is_inherited: bool = False
+        self, path: str, wanted: Wanted, descendants: Descendants, *, lists: bool = True, needs: Needs = Needs.ALL
     ) -> None:
         """Compare the path if due, for an operation that fails if the path does not exist.
-
-        is_inherited  paths that are loaded later get the change from their folder, so an outage need not stop it
 
         Raises:   StorageFailed: the path is unknown here, and the storage has not said that it is absent; or its
                   `descendants` may lack objects that were forgotten or only listed.
@@ -776,10 +787,18 @@ class Metadata:
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
-        if not (lists and descendants) or (is_inherited and (is_answered is False or self._health(path).is_away)):
+        if not (lists and descendants):
+            return
+        if needs is Needs.AVAILABLE and (is_answered is False or self._health(path).is_away):
             return
         await self._bring_back_below(path, descendants)
-        if not is_answered:
+        if not is_answered and needs is Needs.SHOWN:
+            budget = LoopBudget()
+            for directory in self.shown.within(path):
+                await budget.spend(directory)
+                await self.bring_back(directory)
+                await self._load_objects(directory, wanted, recursive=False)
+        elif not is_answered:
             await self._load_objects(path, wanted, recursive=descendants is Descendants.ALL)
 
     async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:

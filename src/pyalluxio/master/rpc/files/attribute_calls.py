@@ -10,7 +10,7 @@ from pyalluxio.journal.entries import SetAclAction, TtlAction, XAttrStrategy
 from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, Wanted
 from pyalluxio.master.ops import checks, free, limits, live_writers, schedule_persist
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.free import FreeRequest
@@ -21,6 +21,7 @@ from pyalluxio.master.rpc.files import file_requests as requests
 from pyalluxio.master.rpc.files.call_ids import call_id
 from pyalluxio.master.rpc.files.file_messages import acl_entries, mode_of
 from pyalluxio.master.state.acl import WRITE
+from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.ufs.attributes import OF_OBJECT
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -50,7 +51,11 @@ class AttributeCalls:
         descendants = Descendants.ALL if reaches_down else Descendants.ONE
         is_pin = wanted.pinned is not None and not wanted.changes_permissions
         await self._metadata.access_existing(
-            path, requests.metadata_wanted(common), descendants, lists=reaches_down, is_inherited=is_pin
+            path,
+            requests.metadata_wanted(common),
+            descendants,
+            lists=reaches_down,
+            needs=Needs.AVAILABLE if is_pin else Needs.ALL,
         )
         if wanted.ttl_ms is not None or wanted.ttl_action is not None:
             with self._master.view(call.user) as context:
@@ -71,7 +76,8 @@ class AttributeCalls:
 
     def _further_reach(self, request: SetAttributeRequest) -> Descendants:
         """Return how far below a folder its change matters to forgotten paths, even if it is not recursive."""
-        if request.replicates:
+        # A TTL loads them now: at its expiry they could not be told from later objects of other programs, which stay.
+        if request.replicates or (request.ttl_ms not in (None, NO_TTL) and request.ttl_action is TtlAction.DELETE):
             return Descendants.ALL
         if request.direct_children_loaded:
             return Descendants.ONE

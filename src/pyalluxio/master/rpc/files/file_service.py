@@ -31,7 +31,7 @@ from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
-from pyalluxio.master.namespace.sync.ufs_sync import Metadata, StorageFailed, Wanted
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, StorageFailed, Wanted
 from pyalluxio.master.ops import (
     checks,
     create_file,
@@ -417,7 +417,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         descendants = Descendants.ALL if deletion.recursive else Descendants.ONE
         # The deletion of a folder's key only depends on whether the folder has any content.
         lists = not deletion.is_key or (inode is not None and inode.is_directory and not inode.child_count)
-        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists)
+        needs = Needs.SHOWN if deletion.recursive else Needs.ALL
+        await self._metadata.access_existing(deletion.path, wanted, descendants, lists=lists, needs=needs)
         if wanted.unanswered and not deletion.recursive:
             deletion.unchecked = False  # the folder may only look empty
 
