@@ -91,6 +91,15 @@ def direct(site: Site) -> Readers:
     return Readers(lambda name: store.get(name).bytes().to_bytes(), download, partial(read_table, DIRECT.start(site)))
 
 
+def on_disk(site: Site) -> Readers:
+    """The files are in the page cache, so this is the time of the job's own work."""
+
+    def read(name: str) -> bytes:
+        return (site.data / name).read_bytes()
+
+    return Readers(read, read, lambda name, columns: pandas.read_parquet(site.data / name, columns=columns))
+
+
 def cached(site: Site) -> Readers:
     read = python(site).read
     return Readers(read, read, partial(read_table, fsspec(site)))
@@ -103,7 +112,7 @@ def speed_ups(tables: Tables) -> Iterator[Cell]:
 
 
 JOBS = {job.__name__: job for job in (epoch, query, model)}
-WAYS = {"direct": Way(DIRECTLY, direct), "cache": Way(CACHED, cached)}
+WAYS = {"direct": Way(DIRECTLY, direct), "cache": Way(CACHED, cached), "disk": Way("from a local disk", on_disk)}
 
 
 @benchmark(WAYS, loads=JOBS, rounds=3, is_fresh=True, derive=speed_ups)

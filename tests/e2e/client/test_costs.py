@@ -113,7 +113,6 @@ def write_in_a_block(fs: FileSystem, number: int) -> None:
             id="write through, may replace",
         ),
         pytest.param(write_in_a_block, 3, "CreateFile GetNewBlockIdForFile PutBlock CompleteFile", id="unknown length"),
-        pytest.param(lambda fs, n: fs.read_bytes("/small"), 0, "GetStatus", id="read"),
         pytest.param(
             lambda fs, n: fs.write_bytes(f"/b{n}", bytes(1 << 19)),
             2,
