@@ -819,9 +819,10 @@ class Metadata:
         return False
 
     async def load_parent(self, path: str) -> None:
-        """Load the directory that a new path needs, if only its bucket may know it. Raises StorageFailed."""
+        """Load the directory that a new path needs, if only its bucket may know it; writes do not wait for that."""
         if path != paths.ROOT and self.may_be_object(paths.parent(path)):
-            await self.bring_back(paths.parent(path))
+            with suppress(StorageFailed, InvalidPath):
+                await self.load_path(paths.parent(path), Wanted(), even_if_absent=False)
 
     async def load_before_claim(self, directory: str) -> None:
         """In secure mode, load what the storage has of a directory that a user may be about to create.
