@@ -106,6 +106,23 @@ async def test_no_byte_of_a_damaged_run_is_returned(size, damaged_at):
         assert len(received) <= damaged_at - damaged_at % SPAN_BYTES and not links.idle
 
 
+@pytest.mark.parametrize("size", [0, 1, 100_000, DATA_BYTES_MAX])
+async def test_a_whole_frame_is_verified_however_it_arrives(size):
+    async def whole(reply):
+        replies.put_nowait(reply)
+        await link.ask(read_frames.request(BLOCK))
+        await link.next_frame()
+        return await link.whole_frame()
+
+    async with worker() as (links, replies):
+        link = await links.take()
+        is_same = await whole(frame(0, size)) == CONTENT[:size]
+        assert is_same and link.has_ended
+        *start, last = frame(0, max(1, size))
+        with pytest.raises(Damaged):
+            await whole(bytes([*start, last ^ 1]))
+
+
 async def test_a_link_outlasts_errors_and_misses():
     async with worker() as (links, replies):
         for reply in (read_frames.refusal(Status.NOT_FOUND, "No block."), read_frames.refusal(MISS), frame(0, 10)):

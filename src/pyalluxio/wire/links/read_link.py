@@ -120,10 +120,13 @@ class ReadLink:
         while not self.left_bytes:
             if self.marks & LAST or not await self.next_frame():
                 return 0
-        left_bytes = self.left_bytes
-        view = view[:left_bytes]
+        view = view[: self.left_bytes]
         await self._receive(view)
+        return await self._verify(view)
 
+    async def _verify(self, view: memoryview) -> int:
+        """Check the next bytes of a frame, and return their number. A run that they only begin is received first."""
+        left_bytes, rest = self.left_bytes, _NOTHING
         count, start, end, crc = len(view), 0, self._run_bytes, self._crc
         while start < count:
             end = min(end, left_bytes)
@@ -144,9 +147,19 @@ class ReadLink:
         """Return the data of a reply's only frame, after `next_frame`. Raises as `fill`."""
         if not self.marks & LAST:
             raise self._failed("its reply is invalid")
-        content = blank(self.left_bytes)
-        await self.fill(content.getbuffer())
-        return content.getvalue()
+        try:  # mostly all of it has arrived, and then no buffer has to be cleared for it
+            data = self._socket.recv(self.left_bytes) if self._tls is None else b""
+        except BlockingIOError:
+            data = b""
+        except OSError as error:
+            raise self._failed_by(error) from None
+        if len(data) < self.left_bytes:
+            content = blank(self.left_bytes)
+            count = content.write(data)
+            await self._receive(content.getbuffer()[count:])
+            data = content.getvalue()
+        await self._verify(memoryview(data))
+        return data
 
     async def finish(self, *, stops: bool) -> None:
         """Wait for the end of the reply, and drop its bytes. With `stops` the worker ends it early."""
