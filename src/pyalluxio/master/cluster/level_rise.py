@@ -103,13 +103,15 @@ class LevelRise:
             self._since_s = self._clock.monotonic_s()
         self._common = common
         if self._wait_s() == 0:
+            before = self.level()
             await self._submit(self._raise)
+            if (level := self.level()) > before:
+                log.info("The feature level is now %d, which all masters support. Older versions cannot join.", level)
 
     def _raise(self, batch: Batch) -> None:
         level, levels = self._common, [_level_of(peer) for peer in self._others()]
         if features.level_of(batch.tx) < level and all(each is not None and each >= level for each in levels):
             batch.emit(FeatureLevelEntry(level))
-            log.info("The feature level is now %d, which all masters support. Older versions cannot join.", level)
 
     async def _refuse_older(self) -> None:
         level, others = self.level(), self._others()
