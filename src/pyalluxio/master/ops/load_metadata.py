@@ -234,12 +234,11 @@ def add(context: OpContext, parent: Inode, path: str, status: FoundStatus, optio
     """Create and return the inode of a path that only exists in the under storage."""
     mount = context.mounts.mount_of(path)
     # A name that an earlier listing has lacked is new. Python's imports, for one, list again only if this time changes.
-    parent_ms = inode_of(context.tx, parent.id).last_modified_ms
-    is_new = parent.direct_children_loaded or (
-        loaded.has_forgotten(parent) and (status.last_modified_ms or 0) > parent_ms
-    )
-    if is_new and parent_ms < context.now_ms:
-        context.emit(UpdateInodeEntry(id=parent.id, last_modification_time_ms=context.now_ms))
+    if parent.direct_children_loaded or loaded.has_forgotten(parent):
+        parent_ms = inode_of(context.tx, parent.id).last_modified_ms
+        is_new = parent.direct_children_loaded or (status.last_modified_ms or 0) > parent_ms
+        if is_new and parent_ms < context.now_ms:
+            context.emit(UpdateInodeEntry(id=parent.id, last_modification_time_ms=context.now_ms))
     if status.is_directory:
         inode_id = _add_directory(context, parent, path, status, mount, options)
     else:

@@ -5,7 +5,7 @@ Rule 1: it uses no clock, random numbers, configuration or under storage. The sa
 Rule 2: it only changes its transaction; everything that must happen elsewhere is returned as effects.
 Rule 3: an entry that does not fit the state is a bug or a damaged journal: it raises `InvariantViolated`, and the
         process stops.
-Rule 4: inodes are written by `loaded.put` only.
+Rule 4: inodes are written by `loaded` only.
 """
 
 from __future__ import annotations
@@ -169,11 +169,8 @@ def _add(tx: Tx, inode: Inode, effects: list[Effect]) -> None:
     edge = (inode.parent_id, inode.name)
     if tx.get(EDGES, edge) is not None or tx.get(INODES, inode.id) is not None:
         raise InvariantViolated(f'Inode {inode.id} "{inode.name}" already exists below {inode.parent_id}.')
-    loaded.put(tx, inode)
+    loaded.put_new(tx, inode, parent)
     tx.put(EDGES, edge, inode.id)
-    parent = parent.copy()
-    parent.child_count += 1
-    loaded.put(tx, parent)
     tx.put(COUNTERS, INODE_COUNT, (tx.get(COUNTERS, INODE_COUNT) or 0) + 1)
     indexes.add(tx, inode, effects)
 

@@ -1,7 +1,7 @@
 """Which inodes only repeat their under storage, and so may be forgotten.
 
 The rule: an inode repeats the storage from its `LoadedEntry` until it is written with any other value. `apply` writes
-all inodes through `put`, so no operation has to know this, and a new field counts until `_lasting` excuses it. An
+all changes through `put`, so no operation has to know this, and a new field counts until `_lasting` excuses it. An
 operation that only copies news from the storage emits the entry again.
 
 Inodes without that entry stay: those that clients have created, those of older versions, and those from a backup.
@@ -40,12 +40,18 @@ def has_forgotten(inode: Inode) -> bool:
 
 def put(tx: Tx, inode: Inode) -> None:
     """Write a new or changed inode."""
-    before = tx.get(INODES, inode.id)
+    before = None if tx.get(LOADED, inode.id) is None else tx.get(INODES, inode.id)
     if before is not None and _lasting(before) != _lasting(inode):
         keep(tx, inode.id)
         if (before.parent_id, before.name) != (inode.parent_id, inode.name) and (number := stable_id(tx, inode.id)):
             tx.put(MOVED_IDS, number, True)
     tx.put(INODES, inode.id, inode)
+
+
+def put_new(tx: Tx, inode: Inode, parent: Inode) -> None:
+    """Write a new inode, and count it in its parent: neither needs a comparison."""
+    tx.put(INODES, inode.id, inode)
+    tx.put(INODES, parent.id, replace(parent, child_count=parent.child_count + 1))
 
 
 def keep(tx: Tx, inode_id: int) -> None:
