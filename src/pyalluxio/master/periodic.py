@@ -115,7 +115,7 @@ class PeriodicChecks:
                 await self._master.free(None, due.path, lambda context: ttl_expire.free_expired(context, due.inode_id))
             else:
                 if due.action is TtlAction.DELETE or due.user is not None:
-                    await self._master.bring_back(due.path, Descendants.ALL)
+                    await self._master.bring_back(due.path, Descendants.ALL, lists=due.action is not TtlAction.DELETE)
                 await self._master.delete(
                     due.user, due.delete_request(), lambda context: ttl_expire.is_due(context, due)
                 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -209,7 +209,8 @@ async def test_forgotten_objects_never_look_absent(age: str) -> None:
         await (await forgotten()).delete("/d/b", alluxioOnly=True, syncParentNextTime=False)
         assert "/d/a" in await cluster.names("/d")
         await (await forgotten()).rename("/d/b", "/d/e/b")
-        await (await forgotten()).delete("/d", recursive=True)
+        await (await forgotten()).names("/d", recursive=True)
+        await cluster.delete("/d", recursive=True)
         assert [key for key in bucket.objects if key.startswith("d/")] == []
 
 
@@ -274,10 +275,9 @@ async def test_kept_page_does_not_undo_what_a_forgotten_inode_knew(age: str) -> 
         assert (await keys()).items() >= lengths.items()
 
 
-async def test_expiry_of_a_folder_includes_its_forgotten_files() -> None:
+async def test_files_below_a_deleting_ttl_are_not_forgotten() -> None:
     bucket = MemoryBucket(KEYS)
     async with listed(bucket) as cluster:
-        await wait(cluster)
         await cluster.set("/d", commonOptions={"ttl": 1000, "ttlAction": "DELETE"})
         assert await wait(cluster) == ALL
         bucket.store("d/never-shown")
@@ -285,6 +285,23 @@ async def test_expiry_of_a_folder_includes_its_forgotten_files() -> None:
         await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
         assert not bucket.objects.keys() & set(KEYS)
         assert "d/never-shown" in bucket.objects
+
+
+@pytest.mark.parametrize("age", ["1min", "immutable"])
+async def test_deletions_do_not_take_new_objects_for_forgotten_files(age: str) -> None:
+    """Only `rm -R` under a maximum age compares the tree first, and so deletes all of it."""
+    bucket = MemoryBucket(KEYS)
+    async with listed(bucket, age) as cluster:
+        await wait(cluster)
+        bucket.store("d/never-shown")
+        await cluster.set("/d", commonOptions={"ttl": 1000, "ttlAction": "DELETE"})
+        await wait(cluster)
+        master = cluster.master
+        await PeriodicChecks(PeriodicSettings.of(master.conf), master.file_system, master.block_master).expire_ttl()
+        assert "d/never-shown" in bucket.objects
+        with pytest.raises(AlluxioError, match="files unknown here") if age == "immutable" else nullcontext():
+            await cluster.delete("/d", recursive=True)
+        assert ("d/never-shown" in bucket.objects, "d/a" in bucket.objects) == (age == "immutable",) * 2
 
 
 async def test_id_lasts_the_grace_period_also_over_a_fail_over() -> None:

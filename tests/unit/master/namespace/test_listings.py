@@ -186,6 +186,8 @@ async def test_changes_through_the_cluster_show_at_once(seed: int, monkeypatch: 
             await master.complete(f"/{new}")
             tree[new] = 0
         elif kind == "delete" and len(below) < 10:
+            if at.endswith("/") and properties[MAX_AGE] == "immutable" and properties[CACHE_SIZE] != "1MB":
+                await master.infos(f"/{at[:-1]}", recursive=True)  # the objects of dropped pages would be refused
             await master.delete(f"/{at}".rstrip("/"), recursive=at.endswith("/"))
             for other in below:
                 del tree[other]
@@ -381,9 +383,19 @@ async def test_a_listed_folder_takes_mounts_and_their_pages_end_with_them(age: s
 
 
 @pytest.mark.parametrize("cache_size", ["0", "1MB"])
-async def test_a_recursive_deletion_keeps_objects_that_were_never_shown(cache_size: str) -> None:
-    bucket = MemoryBucket(["d/f", "d/theirs/g", "d-1/h"])
+async def test_a_recursive_deletion_keeps_objects_that_came_after_the_listing(cache_size: str) -> None:
+    bucket = MemoryBucket(["d/f"])
     async with bucket.disk(**{MAX_AGE: "immutable", CACHE_SIZE: cache_size}).master() as master:
+        await names(master, "/d")
+        bucket.store("d/later")
+        with pytest.raises(AlluxioError, match="files unknown here"):
+            await master.delete("/d", recursive=True)
+        assert "d/later" in bucket.objects
+
+
+async def test_a_recursive_deletion_keeps_objects_that_were_never_shown() -> None:
+    bucket = MemoryBucket(["d/f", "d/theirs/g", "d-1/h"])
+    async with bucket.disk(**{MAX_AGE: "immutable"}).master() as master:
         await names(master, "/d")
         for path in ("/d-1", "/d"):
             with pytest.raises(AlluxioError, match="files unknown here"):

@@ -177,7 +177,6 @@ class Listing(Children):
         page = segment.span.page
         if page is None:
             return Stretch(segment.upto)
-        self._metadata.shown.add(folder.path)
         stand_ins = load_metadata.StandIns(context, folder.inode, folder.mount, page.listed_ms)
 
         def stand_in(position: str) -> Inode | None:

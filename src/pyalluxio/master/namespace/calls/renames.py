@@ -26,6 +26,9 @@ async def rename(
     wanted = wanted or Wanted()
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
+    if not metadata.revalidation.has_max_age(request.path):
+        # Its pages do not move along, and a later deletion would refuse the objects that they have shown.
+        await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)
     if renamed_paths.may_exceed(request):
         await master.read_in_parts(user, lambda context: renamed_paths.check(context, request))
     # A file that is being completed had its name checked when it was created.

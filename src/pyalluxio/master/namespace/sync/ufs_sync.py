@@ -28,7 +28,6 @@ from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
-from pyalluxio.master.namespace.freshness.shown_folders import ShownFolders
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
@@ -66,7 +65,7 @@ class Needs(Enum):
 
     ALL = "all"
     AVAILABLE = "all, except during an outage: those that are loaded later get the change from their folder"
-    SHOWN = "only those that the cluster may have shown"
+    SHOWN = "only those in kept pages: any other may be one that the cluster has never shown, and must not be deleted"
 
 
 class SyncCounts(Struct):
@@ -111,7 +110,6 @@ class Metadata:
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
         self.absent = AbsentPaths(capacity)
         self._known = KnownNames(capacity)
-        self.shown = ShownFolders(capacity)
         self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
@@ -135,7 +133,6 @@ class Metadata:
             task.cancel()
         self.absent.clear()
         self._known.clear()
-        self.shown.clear()
         self.times.clear()
         self.revalidation.reset()
         self._master.clashes.clear()
@@ -172,8 +169,6 @@ class Metadata:
             if isinstance(entry, (DeleteFileEntry, RenameEntry)) and entry.path and not paths.is_temporary(entry.path):
                 is_directory = sequence_number(entry.id) != SEQUENCE_MAX
                 self.times.removed(entry.path, self._master.clock.monotonic_s(), is_directory=is_directory)
-                if is_directory:
-                    self.shown.move(entry.path, entry.new_path if isinstance(entry, RenameEntry) else None)
                 if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
                     self.forget(entry.new_path)  # a directory has brought its unloaded objects
 
@@ -471,11 +466,12 @@ class Metadata:
             return not found.is_complete and has_forgotten(found.deepest) and not self.is_known_absent(path)
         return False
 
-    async def bring_back(self, path: str, descendants: Descendants = Descendants.NONE) -> None:
+    async def bring_back(self, path: str, descendants: Descendants = Descendants.NONE, *, lists: bool = True) -> None:
         """Load what was forgotten or only listed of a path and its `descendants`, for a call that only looks at inodes.
 
         Otherwise it would deny that a file exists, or a recursive chmod would leave some files out.
 
+        lists  False: descendants come only from kept pages, see `Needs.SHOWN`
         Raises:   StorageFailed, after a wait.
         """
         await self.first_reads.until_committed(path)
@@ -483,7 +479,8 @@ class Metadata:
         if self.may_be_forgotten(path) or self.may_be_object(path):
             with suppress(FileDoesNotExist, InvalidPath):  # the call reports these in its own words
                 await self.load_missing(path, Wanted(), even_if_absent=False)
-        await self._bring_back_below(path, descendants)
+        if lists:
+            await self._bring_back_below(path, descendants)
 
     async def _bring_back_below(self, path: str, descendants: Descendants) -> None:
         if not descendants:
@@ -787,18 +784,12 @@ class Metadata:
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
-        if not (lists and descendants):
+        if not (lists and descendants) or (needs is Needs.SHOWN and not is_answered):
             return
         if needs is Needs.AVAILABLE and (is_answered is False or self._health(path).is_away):
             return
         await self._bring_back_below(path, descendants)
-        if not is_answered and needs is Needs.SHOWN:
-            budget = LoopBudget()
-            for directory in self.shown.within(path):
-                await budget.spend(directory)
-                await self.bring_back(directory)
-                await self._load_objects(directory, wanted, recursive=False)
-        elif not is_answered:
+        if not is_answered:
             await self._load_objects(path, wanted, recursive=descendants is Descendants.ALL)
 
     async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:

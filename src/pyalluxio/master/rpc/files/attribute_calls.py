@@ -64,6 +64,8 @@ class AttributeCalls:
                 await self._metadata.load_children(path, Wanted(), recursive=True, always=True)
         if reach := self._further_reach(wanted):
             await self._metadata.bring_back(path, reach)
+        if wanted.ttl_ms not in (None, NO_TTL) and wanted.ttl_action is TtlAction.DELETE:
+            await self._metadata.bring_back(path, Descendants.ALL, lists=False)  # pages may not last until it expires
         if not wanted.xattr.keys().isdisjoint(OF_OBJECT) and not wanted.recursive:
             wanted = await self._objects.before_change(call.user, wanted)
         try:
@@ -76,8 +78,7 @@ class AttributeCalls:
 
     def _further_reach(self, request: SetAttributeRequest) -> Descendants:
         """Return how far below a folder its change matters to forgotten paths, even if it is not recursive."""
-        # A TTL loads them now: at its expiry they could not be told from later objects of other programs, which stay.
-        if request.replicates or (request.ttl_ms not in (None, NO_TTL) and request.ttl_action is TtlAction.DELETE):
+        if request.replicates:
             return Descendants.ALL
         if request.direct_children_loaded:
             return Descendants.ONE
