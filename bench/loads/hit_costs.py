@@ -66,8 +66,8 @@ VARIANTS = {
     "smaller": Variant(file_bytes=4000, range_bytes=4 << 10, stream_mb=16),
     "larger": Variant(files=32, file_bytes=2_000_000, ranges=64, range_bytes=MB, stream_mb=192),
     "workers": Variant(workers=4),
-    "renamed": Variant(is_renamed=True),
-    "upgraded": Variant(is_upgraded=True),
+    "renamed": Variant(workers=4, is_renamed=True),
+    "upgraded": Variant(workers=4, is_upgraded=True),
     "page-cache": Variant(keeps_pages=True),
 }
 
