@@ -18,6 +18,7 @@ from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.storage.storage_findings import Wanted
 from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.sync_tree import Area
+from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES, LEASES
 from pyalluxio.ufs.attributes import AS_OF
 from pyalluxio.wire.auth.sasl import Identity
@@ -421,7 +422,8 @@ async def test_no_answers(why: str, tmp_path: Any) -> None:
         alluxio__master__audit__logging__enabled=str(why == "audit log"),
         alluxio__logs__dir=str(tmp_path),
     )
-    disk.feature_level -= why == "older master"
+    if why == "older master":
+        disk.feature_level = Feature.LEASES.level - 1
     async with leasing(disk, size_bytes=1 if why == "full table" else 1 << 20) as (cluster, [holder]):
         paths = await cached(cluster, holder, **({MAX_AGE: "0"} if why == "age 0" else {}))
         for _ in range(5):
