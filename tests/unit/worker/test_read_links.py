@@ -106,7 +106,7 @@ class Files:
 
     def __init__(self) -> None:
         self._files = {
-            path: Leased(1, len(ids) * len(SMALL), len(SMALL), ids, False, "", 7, b"status")
+            path: Leased(1, len(ids) * len(SMALL), len(SMALL), ids, False, 7, b"status")
             for path, ids in {b"/small": (A,), b"/two": (A, B), b"/empty": ()}.items()
         }
 

@@ -6,6 +6,7 @@ and asks no other process. So a recall is complete with its commit, even while a
     HEAD              the lease
     a path            its `Leased`
     `permit_key(…)`   until when a user may read the files with certain ACLs
+    `template_key(…)` what several statuses have in common
 
 What the leader should know about the lookups goes to the main process in datagrams, some of which may be lost.
 """
@@ -33,6 +34,7 @@ from pyalluxio.wire.blocks.read_frames import FOLDERS, KEEPS_ACCESS_TIME, OPENS,
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
 from pyalluxio.wire.leases import PATH_BYTES_MAX
+from pyalluxio.worker.leases.templates import Template
 
 HEAD: Final = b"#"
 NOTES_MAX: Final = 100  # in one datagram
@@ -41,6 +43,7 @@ NOTE_MISSES_S: Final = 0.002
 NOTE_HITS_S: Final = 0.2
 PERMIT_AHEAD_S: Final = 10.0
 GUEST_AHEAD_S: Final = 2.0
+PARSED_TEMPLATES_MAX: Final = 4096
 
 # Unlike the monotonic clock, it goes on while the host is suspended.
 boot_time_s = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
@@ -76,6 +79,7 @@ class Leased(Struct, array_like=True, gc=False):
     stamp         a hash of `status`; never 0
     status        a serialized FileInfo, for this caller
     loss_count    that of the `Head` when it came
+    template      a key. If it is set, the table has `values` in place of `status`, `grant` and `acls`: see `restore`
     """
 
     file_id: int
@@ -83,12 +87,13 @@ class Leased(Struct, array_like=True, gc=False):
     block_size: int
     block_ids: tuple[int, ...]
     has_replicas: bool
-    ufs_path: str
     stamp: int
     status: bytes
     is_folder: bool = False
     mount_id: int = 0
     loss_count: int = 0
+    template: bytes = b""
+    values: tuple[bytes, ...] = ()
     fresh_s: float = -math.inf
     age_s: float = 0.0
     access_due_s: float = math.inf
@@ -100,6 +105,7 @@ class Leased(Struct, array_like=True, gc=False):
 decode_leased = msgpack.Decoder(Leased).decode
 _decode_head = msgpack.Decoder(Head).decode
 _grant_key = lru_cache(maxsize=2)(GrantKey)
+_templates: dict[bytes, Template] = {}  # a key is a hash of its content, so none gets stale
 
 
 def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
@@ -112,7 +118,22 @@ def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
 
 @lru_cache(maxsize=4096)
 def permit_key(user: str, acls: bytes) -> bytes:
-    return b"?" + blake2b(msgpack.encode((user, acls)), digest_size=20).digest()
+    # Like all other keys it sorts before the paths: LMDB fills its pages only if a walk appends at the very end.
+    return b"!" + blake2b(msgpack.encode((user, acls)), digest_size=20).digest()
+
+
+def template_key(template: bytes) -> bytes:
+    return b"%" + blake2b(template, digest_size=12).digest()
+
+
+def restore(tx: Any, path: bytes, leased: Leased) -> None:
+    """Fill in the fields that a record has left to its template. It must not be stored again after that."""
+    if key := leased.template:
+        if (template := _templates.get(key)) is None:
+            if len(_templates) >= PARSED_TEMPLATES_MAX:
+                _templates.clear()
+            template = _templates[key] = Template(tx.get(key))
+        leased.status, leased.grant, leased.acls = template.fill(path, leased.values)
 
 
 class LeaseTable:
@@ -157,6 +178,7 @@ class LeaseTable:
             if now_s >= head.until_s or now_s >= leased.fresh_s or is_doubtful:
                 self._note_miss("expired", path)
                 return None
+            restore(tx, path, leased)
             if leased.acls and not self._has_permit(tx, identity, leased.acls, now_s):
                 return None
         if identity.paths and not users.terms_of(users.user_of(identity)).covers(path.decode()):

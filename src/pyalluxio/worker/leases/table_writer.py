@@ -15,7 +15,8 @@ from msgspec import Struct, msgpack
 
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.leases import PATH_BYTES_MAX, folder_of
-from pyalluxio.worker.leases.table import HEAD, Head, Leased, decode_leased, permit_key
+from pyalluxio.worker.leases import templates
+from pyalluxio.worker.leases.table import HEAD, Head, Leased, decode_leased, permit_key, template_key
 
 log = logging.getLogger(__name__)
 
@@ -24,6 +25,10 @@ STEP_KEYS = 1000
 LISTINGS_MAX = 10_000
 # Permits, and statuses of other workers' paths: the leader never says when they are no longer needed.
 TRANSIENT_MAX = 20_000
+# Templates stay until the table is emptied. Statuses that would need further ones, and long ones, are stored whole.
+TEMPLATES_MAX = 50_000
+TEMPLATE_BYTES_MAX = 2048
+SEEN_ONCE_MAX = 4096
 
 
 class _Sweep(Struct):
@@ -48,6 +53,7 @@ class TableWriter:
         self._recalls: deque[_Sweep] = deque()
         self._listings: deque[_Sweep] = deque(maxlen=LISTINGS_MAX)
         self._transient: OrderedDict[bytes, None] = OrderedDict()
+        self._seen_once: set[bytes] = set()  # the keys of templates that are not stored
         self._has_warned = False
         self._serial = 0
         self.clear()
@@ -68,6 +74,7 @@ class TableWriter:
         self._recalls.clear()
         self._listings.clear()
         self._transient.clear()
+        self._template_count = 0
         with self._environment.begin(write=True) as tx:
             tx.drop(self._environment.open_db(txn=tx), delete=False)
             tx.put(HEAD, msgpack.encode(self._head))
@@ -83,7 +90,9 @@ class TableWriter:
                     continue
                 old = tx.get(key)
                 if status.info and (has_room or old):
-                    leased = _leased(status, asked_s, loss_count)
+                    info = FileInfo.FromString(status.info)
+                    leased = _leased(status, info, asked_s, loss_count)
+                    self._share_template(tx, key, leased, info)
                     if old and status.ageS:  # it was not recalled, and a new leader does not know how fresh it is
                         leased.fresh_s = max(leased.fresh_s, decode_leased(old).fresh_s)
                     self._put(tx, key, msgpack.encode(leased), is_transient=not status.ageS)
@@ -116,6 +125,22 @@ class TableWriter:
             self._has_warned = True
             log.warning("Leased statuses fill %d MB, so the leader answers for more. Raise %s", used_bytes >> 20, SIZE)
         return used_bytes < self._size_bytes
+
+    def _share_template(self, tx: Any, path: bytes, leased: Leased, info: Any) -> None:
+        """Take out of a record what it has in common with an earlier one."""
+        if len(leased.status) + len(leased.acls) > TEMPLATE_BYTES_MAX:
+            return
+        template, values = templates.split(path, info, leased.status, leased.grant, leased.acls)
+        if tx.get(key := template_key(template)) is None:
+            if key not in self._seen_once or self._template_count >= TEMPLATES_MAX:
+                if len(self._seen_once) >= SEEN_ONCE_MAX:
+                    self._seen_once.clear()
+                self._seen_once.add(key)
+                return
+            tx.put(key, template)
+            self._template_count += 1
+        leased.template, leased.values = key, values
+        leased.status = leased.grant = leased.acls = b""
 
     def _put(self, tx: Any, key: bytes, value: bytes, *, is_transient: bool) -> None:
         tx.put(key, value)
@@ -177,16 +202,14 @@ def _confirm(tx: Any, key: bytes, listing: _Sweep) -> None:
         tx.put(key, msgpack.encode(leased))
 
 
-def _leased(status: Any, asked_s: float, loss_count: int) -> Leased:
+def _leased(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
     data = status.info
-    info = FileInfo.FromString(data)
     return Leased(
         file_id=info.fileId,
         length=0 if info.folder else info.length,
         block_size=info.blockSizeBytes,
         block_ids=tuple(info.blockIds),
         has_replicas=any(len(block.blockInfo.locations) > 1 for block in info.fileBlockInfos),
-        ufs_path=info.ufsPath,
         stamp=int.from_bytes(blake2b(data, digest_size=8).digest()) >> 1 | 1,
         status=data,
         is_folder=info.folder,
