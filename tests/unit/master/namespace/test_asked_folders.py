@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders
+from pyalluxio.master.namespace.freshness.busy_trees import BusyTrees
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.freshness.sync_times import END
 from tests.support.master.master_harness import Harness
@@ -74,22 +74,23 @@ async def test_lookups_do_not_wait_for_the_listing(monkeypatch: pytest.MonkeyPat
 
 def requests_for(asked: list[int], folder_size: int, *, was_free: bool) -> Counter[str]:
     """Return the lookups and pages that the policy needs for some of the names of one folder."""
-    folders, known, counts = AskedFolders(), set[int](), Counter[str]()
+    folders, known, counts = BusyTrees(lambda directory: True), set[int](), Counter[str]()
+    used = set[int]()
     for number in asked:
+        used.add(number)
         if number in known:
             continue
         known.add(number)
         counts["lookups"] += 1
-        page = folders.found("/d", f"{number:07}x", 0.0, is_directory=False, was_free=was_free)
-        if page is not None:
+        account = folders.found(f"/d/{number:07}x", 0.0, is_directory=False, was_read=was_free)
+        if (after := account.next_page()) is not None:
             counts["pages"] += 1
-            first = int(page.after[:7] or 0)
+            first = int(after[:7] or 0)
             listed = range(first, min(first + 1000, folder_size))
             new_count = len(set(listed) - known)
             known.update(listed)
-            folders.listed(
-                "/d", page, f"{listed.stop:07}" if listed.stop < folder_size else END, len(listed), new_count
-            )
+            upto = f"{listed.stop:07}" if listed.stop < folder_size else END
+            account.pay(upto, len(used.intersection(listed)), new_count, is_useful=new_count > 0)
     return counts
 
 

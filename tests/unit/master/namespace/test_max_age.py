@@ -556,3 +556,40 @@ async def test_a_few_hot_files_do_not_list_a_huge_bucket() -> None:
     requests = methods(bucket)
     assert requests["LIST"] <= 4  # of 100 pages: one shows how thin the first lookups are, and the busy tree gives up
     assert requests["HEAD"] <= 6 * len(hot)
+
+
+async def confirm(master: Harness, paths: list[str]) -> None:
+    """Report files as workers do that have checked them for their readers."""
+    metadata = master.master.metadata
+    for path in paths:
+        with master.master.file_system.view() as context:
+            metadata.revalidation.confirmed_by_workers(context, [(path, master.clock.monotonic_s(), True)])
+        await asyncio.gather(*metadata.in_background)
+
+
+async def test_scattered_files_that_workers_confirm_cost_the_leader_a_few_pages_once() -> None:
+    bucket = MemoryBucket(f"flat/{number:06}" for number in range(60_000))
+    paths = [f"/flat/{number:06}" for number in random.Random(1).sample(range(60_000), 300)]
+    async with bucket.disk().master() as master:
+        for path in paths:
+            await master.status(path, interval_ms=-1)
+        bucket.taken()
+        for expected in ({"LIST": 3}, {}, {}):
+            master.clock.ms += 60_000
+            await confirm(master, paths)
+            await use(master, paths, 1)
+            assert methods(bucket) == expected
+
+
+async def test_a_dense_range_of_a_huge_folder_is_kept_fresh_by_its_own_pages() -> None:
+    """A listing from the start of the folder would never get there, and one to its end would never stop."""
+    bucket = MemoryBucket(f"flat/{number:06}" for number in range(60_000))
+    async with bucket.disk().master() as master:
+        paths = [f"/flat/{name}" for name in await batch(master, "/flat", "040000", 2_000)]
+        random.Random(1).shuffle(paths)
+        master.clock.ms += 60_000
+        await confirm(master, paths[:200])
+        for _ in range(4):
+            bucket.taken()
+            await use(master, paths, 46)
+            assert (requests := methods(bucket)).total() <= len(paths) / 100, requests

@@ -1,18 +1,21 @@
-"""Decides which trees are revalidated by a recursive listing instead of one request for each file. Pure.
+"""Decides when a listing in the background replaces requests for single paths. Pure.
 
-A listing confirms a thousand files with one request, but the size of a tree in the storage is not known in advance,
-and a bucket may be huge. So listings are paid for by use:
+A page answers for a thousand paths, but a folder may have millions of which a job needs a few. So there is one rule of
+credit (`Account`): each request that a listing would save earns one, and a page is listed when its price is earned.
+After a page that is dense with paths in use, the listing continues at the lowest price. After a thin one the price
+doubles, and the listing skips to the first path that pays for it. So scattered files cost a few pages in all.
 
-Rule 1: a directory becomes a busy tree once FILES_MIN distinct files below it were used whose status has expired or is
-        about to, unless many of them are in one subdirectory, which then gets its turn first.
-Rule 2: each distinct file that is used earns its tree one request. A page that mostly adds unknown files costs many.
-Rule 3: the pages of a tree are listed again shortly before they expire, so that no caller has to wait. Only a use
-        starts that: an idle tree costs nothing.
-Rule 4: a tree stays busy while each round, the time between two listings, uses USES_PER_REQUEST distinct files for each
-        request. If the first round fails that, it takes twice as many files to make it busy again during BAR_S.
+Two kinds of directories have an account:
 
-For example, 40 hot files in a bucket of a million cost about 30 pages once, and then 40 checks a minute. An epoch over
-100,000 files costs 100 pages in each round.
+- A folder in which lookups find new names, as from a manifest. If most of them are directories, a program is walking
+  down paths, and the listing is recursive.
+- A busy tree: FILES_MIN known files below it were used whose status has expired or is about to, and not many of them in
+  one subdirectory. Its pages are listed again shortly before they expire, so that no caller waits. Each file earns once
+  in such a round, and the tree ends with a round that has not earned USES_PER_REQUEST times its cost. If that is its
+  first, it takes twice as many files to make it busy again during MEMORY_S.
+
+For example, 100 new names in a folder cost 4 lookups and a page, and 2,000 out of a million cost 4 pages. An epoch over
+100,000 known files costs 100 pages in each round.
 """
 
 from __future__ import annotations
@@ -21,46 +24,82 @@ from collections import OrderedDict
 from collections.abc import Callable
 from zlib import crc32
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from pyalluxio import path as paths
+from pyalluxio.ufs.key_order import END, just_before
 
+DENSE_SHARE = 1 / 30
+LOOKUPS_PER_PAGE = 4
+# Of a lookup that also read the content. So listings add less than a tenth to the requests of a job that only reads.
+READ_CREDIT = 0.334
 FILES_MIN = 16
 FIRST_CREDIT = 4.0
 # What the start of a tree counts for the directories above it: a job that reads folder after folder moves up.
 TREE_FILES = 4
 SUBDIRECTORY_SHARE = 0.3
-NEW_PATHS_PER_REQUEST = 30
 USES_PER_REQUEST = 2
 # Of the maximum age: from when on a file counts as about to expire, and when its page is listed again.
 EXPIRING_SHARE = 0.75
 ROUND_SHARE = 0.85
-BAR_S = 600.0
+MEMORY_S = 600.0
 TREES_MAX = 256
 PATHS_MAX = 20_000
 _LOOK_SHARE = 0.02
 _SEEN_BITS = 1 << 18  # 32 kB for each tree
 
 
-class Tree(Struct):
+class Account(Struct, gc=False):
+    """The credit of a directory's listing, in requests.
+
+    balance  directories among the new names since the last page, less files
+    after    where the listing continues; None after a thin page
+    lowest   the first position among the paths that have needed a request since the last page
+    """
+
+    path: str
+    began_s: float
+    lowest_price: float = LOOKUPS_PER_PAGE
+    price: float = LOOKUPS_PER_PAGE
+    credit: float = 0.0
+    spent: float = 0.0
+    balance: int = 0
+    after: str | None = ""
+    lowest: str = END
+    has_gaps: bool = False  # a page was thin
+
+    def needs(self, path: str) -> None:
+        """Note a path that no young page answers for."""
+        self.lowest = min(self.lowest, path[len(self.path) :].lstrip("/"))
+
+    def next_page(self) -> str | None:
+        """Return the position behind which a page may be listed now, if any."""
+        if self.credit < self.price:
+            return None
+        return just_before(self.lowest) if self.after is None and self.lowest != END else self.after
+
+    def pay(self, upto: str, known_count: int, new_count: int, *, is_useful: bool, request_count: int = 1) -> None:
+        """Count a page that ends at a position, and had so many paths with an inode, and so many unheard of."""
+        cost = self.price + request_count - 1
+        self.credit, self.spent, self.lowest, self.balance = self.credit - cost, self.spent + cost, END, 0
+        if is_useful and (upto == END or known_count >= new_count * DENSE_SHARE):
+            self.price, self.after = self.lowest_price, "" if upto == END else upto
+        else:
+            self.price, self.after, self.has_gaps = 2 * max(self.price, new_count * DENSE_SHARE), None, True
+
+
+class Tree(Account):
     """A busy directory, in its current round.
 
-    credit     requests that its listing may still make
-    spent      requests of this round, with the surcharge for unknown files
     use_count  distinct files that were used in this round; a little too low, since they are told apart by a hash
     due_s      when to look for pages that are about to expire
     """
 
-    path: str
-    age_s: float
-    began_s: float
-    seen: bytearray
-    credit: float = FIRST_CREDIT
-    spent: float = 0.0
+    age_s: float = 0.0
+    seen: bytearray = field(default_factory=lambda: bytearray(_SEEN_BITS // 8))
     use_count: int = 0
     due_s: float = 0.0
     is_first_round: bool = True
-    was_complete: bool = False  # all its pages were young at some time in this round
 
     @property
     def round_s(self) -> float:
@@ -70,8 +109,9 @@ class Tree(Struct):
         return now_s >= self.began_s + self.round_s + self.age_s
 
     def completed(self, now_s: float) -> None:
-        """Note that no page is about to expire."""
-        self.was_complete, self.due_s = True, now_s + self.age_s * _LOOK_SHARE
+        """Note the end of a pass. In a tree with gaps, the next one begins at a file that needs it."""
+        self.after, self.lowest = None if self.has_gaps else "", END
+        self.due_s = now_s + self.age_s * _LOOK_SHARE
 
     def count(self, path: str) -> None:
         """Count the use of a file."""
@@ -80,12 +120,6 @@ class Tree(Struct):
             self.seen[byte] |= 1 << bit
             self.use_count += 1
             self.credit += 1
-
-    def pay(self, request_count: int, new_count: int) -> None:
-        """Count a page of its listing, which added `new_count` paths to the namespace."""
-        cost = request_count + new_count / NEW_PATHS_PER_REQUEST
-        self.credit -= cost
-        self.spent += cost
 
 
 class _Demand(Struct, gc=False):
@@ -96,7 +130,7 @@ class _Demand(Struct, gc=False):
 
 
 class BusyTrees:
-    """The busy trees of one leadership; none is inside another of the same mount.
+    """The accounts of one leadership; no busy tree is inside another of the same mount.
 
     may_list  whether a directory may become one
     """
@@ -104,8 +138,22 @@ class BusyTrees:
     def __init__(self, may_list: Callable[[str], bool]) -> None:
         self._may_list = may_list
         self.trees: dict[str, Tree] = {}
+        self._folders: OrderedDict[str, Account] = OrderedDict()
         self._demands: OrderedDict[str, _Demand] = OrderedDict()
         self._bars: OrderedDict[str, _Demand] = OrderedDict()  # the counts that directories need instead of FILES_MIN
+
+    def found(self, path: str, now_s: float, *, is_directory: bool, was_read: bool) -> Account:
+        """Count a path that a lookup has loaded, and return the account of its folder."""
+        folder = self._folders.pop(directory := paths.parent(path), None)
+        if folder is None or now_s > folder.began_s + MEMORY_S:
+            folder = Account(directory, now_s)
+        self._folders[directory], folder.began_s = folder, now_s
+        if len(self._folders) > PATHS_MAX:
+            self._folders.popitem(last=False)
+        folder.credit += READ_CREDIT if was_read else 1
+        folder.balance += 1 if is_directory else -1
+        folder.needs(path)
+        return folder
 
     def used(self, path: str, top: str, now_s: float, age_s: float, confirmed_s: float) -> Tree | None:
         """Count the use of a known path; return the busy tree that contains it, if there is one now.
@@ -116,6 +164,8 @@ class BusyTrees:
         tree = self.tree_of(path, top)
         if tree is not None and (now_s < tree.began_s + tree.round_s or self._next_round(tree, now_s)):
             tree.count(path)
+            if now_s - confirmed_s >= tree.round_s:
+                tree.needs(path)
             return tree
         if now_s - confirmed_s < age_s * EXPIRING_SHARE or self._add(path, 1, now_s, age_s) > 1:
             return None
@@ -145,15 +195,17 @@ class BusyTrees:
             self._add(directory, -count, now_s, age_s)
             for higher in directories[index + 1 :]:
                 self._add(higher, TREE_FILES - count, now_s, age_s)
-            tree = self.trees[directory] = Tree(directory, age_s, now_s, bytearray(_SEEN_BITS // 8))
+            tree = self.trees[directory] = Tree(
+                directory, now_s, lowest_price=1, price=1, credit=FIRST_CREDIT, age_s=age_s
+            )
             return tree
         return None
 
     def _next_round(self, tree: Tree, now_s: float) -> bool:
         """Begin the next round of a tree and return True, or end the tree."""
-        has_paid = tree.was_complete and tree.use_count >= USES_PER_REQUEST * max(tree.spent, FIRST_CREDIT)
+        has_paid = tree.use_count >= USES_PER_REQUEST * max(tree.spent, tree.price, FIRST_CREDIT)
         if not has_paid and tree.is_first_round:
-            self._bars[tree.path] = _Demand(tree.began_s + BAR_S, 2 * (FILES_MIN + tree.use_count))
+            self._bars[tree.path] = _Demand(tree.began_s + MEMORY_S, 2 * (FILES_MIN + tree.use_count))
             self._bars.move_to_end(tree.path)
             if len(self._bars) > PATHS_MAX:
                 self._bars.popitem(last=False)
@@ -161,7 +213,7 @@ class BusyTrees:
             self.end(tree)
             return False
         tree.began_s, tree.credit, tree.spent, tree.use_count = now_s, tree.use_count, 0.0, 0
-        tree.seen, tree.is_first_round, tree.was_complete = bytearray(_SEEN_BITS // 8), False, False
+        tree.seen, tree.is_first_round = bytearray(_SEEN_BITS // 8), False
         return True
 
     def end(self, tree: Tree) -> None:

@@ -105,12 +105,16 @@ class MaxAges:
         }
         self._resolved: dict[str, tuple[Ages, str]] = {}  # by the paths that have a mount or properties
 
-    def at(self, path: str) -> tuple[Ages, str]:
-        """Return the ages for a path, and the mount point that it belongs to."""
+    def origin(self, path: str) -> str:
+        """Return the nearest path at or above one that is a mount point, or has ages of its own."""
         mounts, of_paths = self.mounts.mounts, self._of_paths
         while len(path) > 1 and path not in mounts and path not in of_paths:
             path = path[: path.rfind("/")] or paths.ROOT
-        resolved = self._resolved.get(path)
+        return path
+
+    def at(self, path: str) -> tuple[Ages, str]:
+        """Return the ages for a path, and the mount point that it belongs to."""
+        resolved = self._resolved.get(path := self.origin(path))
         if resolved is None:
             resolved = self._resolved[path] = self._resolve(path)
         return resolved

@@ -1,9 +1,8 @@
 """Keeps answers within their maximum age, with as few requests to the under storage as a call needs.
 
-`max_ages` says how old an answer may be, `sync_times` how old it is, `busy_trees` when one listing should confirm many
-files, and `asked_folders` when one should load many. This module sends the requests. Calls that need the same request
-share it, and a listing ends with the last of them. Paths under a sync interval are compared by `ufs_sync` instead,
-except for the pages of a listing.
+`max_ages` says how old an answer may be, `sync_times` how old it is, and `busy_trees` when one listing should
+replace many requests. This module sends the requests. Calls that need the same request share it, and a listing ends
+with the last of them. Paths under a sync interval are compared by `ufs_sync` instead, except for pages of listings.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ import asyncio
 import logging
 import math
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -25,8 +24,8 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidPath, NotLeader
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.waits import Wait, waiting_for
-from pyalluxio.master.namespace.freshness.asked_folders import AskedFolders, Page
-from pyalluxio.master.namespace.freshness.busy_trees import BusyTrees, Tree
+from pyalluxio.master.namespace.freshness.age_costs import AgeCosts
+from pyalluxio.master.namespace.freshness.busy_trees import USES_PER_REQUEST, Account, BusyTrees, Tree
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes
@@ -59,6 +58,7 @@ class RevalidationCounts(Struct):
     """Since the process started.
 
     checks       single paths that calls had to wait for
+    by_workers   single files that workers have confirmed
     listings     listings, or parts of them, that calls had to wait for
     ahead_pages  pages of busy trees, and of folders with many lookups, that were listed in the background
     shared       calls that used the request of another call
@@ -67,6 +67,7 @@ class RevalidationCounts(Struct):
     """
 
     checks: int = 0
+    by_workers: int = 0
     listings: int = 0
     ahead_pages: int = 0
     shared: int = 0
@@ -132,10 +133,10 @@ class Revalidation:
     def reset(self) -> None:
         """Forget everything."""
         self.busy = BusyTrees(self._is_uniform)
-        self._asked = AskedFolders()
+        self.costs = AgeCosts()
         self._rules: MaxAges | None = None
         self._flights: dict[Hashable, _Flight] = {}
-        self._sweeps: dict[str, asyncio.Event] = {}  # by tree; set and replaced after each page
+        self._sweeps: dict[str, asyncio.Event] = {}  # by directory; set and replaced after each page
         self._folders: OrderedDict[str, _Folder] = OrderedDict()
 
     # --- the rules -------------------------------------------------------------------------------------------------
@@ -212,6 +213,26 @@ class Revalidation:
         if not ages.is_interval and not self.use_known(path, top, ages):
             self._use(path, top, ages, self.now_s(), NEVER_S)
 
+    def confirmed_by_workers(self, context: ReadContext, checks: Iterable[tuple[str, float, bool]]) -> None:
+        """Record that workers have found known files unchanged, with one request each. It reads no inode.
+
+        checks  a path, whose inode must still be the version that was compared; a time on this master's monotonic
+                clock, no later than the request; and whether a reader has waited for the answer
+        """
+        rules, now_s = self._rules_of(context), self.now_s()
+        for path, asked_s, has_waited in checks:
+            ages, top = rules.at(path)
+            self.counts.by_workers += 1
+            if not ages.is_interval:
+                self._charge(paths.parent(path), requests=1, waits=has_waited)
+                self._use(path, top, ages, now_s, self._times.confirmed_s(path, top))
+            self._times.checked(path, min(asked_s, now_s))
+
+    def _charge(self, folder: str, *, requests: int = 0, waits: int = 0, changes: int = 0) -> None:
+        if self._rules is not None:
+            now_s = self._master.clock.monotonic_s()
+            self.costs.add(folder, self._rules.origin(folder), now_s, requests, waits, changes)
+
     def fresh_until(self, context: ReadContext, path: str) -> tuple[Ages, float | None]:
         """Return the ages of a known path, and until when its status is young enough, which may be in the past.
 
@@ -273,7 +294,7 @@ class Revalidation:
             ages, top = self.ages_at(context, path, wanted, descendants)
         if not descendants:
             if await self._ensure_status(path, top, wanted, ages, now_s):
-                self._found_by_name(path, ages, was_free=wanted.reader is not None and wanted.reader.has_content)
+                self._found_by_name(path, top, ages, was_read=wanted.reader is not None and wanted.reader.has_content)
             return
         directory = await self.directory(path, top, wanted, ages, now_s)
         if directory is None:
@@ -314,8 +335,11 @@ class Revalidation:
             if inode is not None and (subject.path == top or _is_own(inode)):
                 self._times.checked(subject.path, now_s)  # no answer of the storage would change it
                 break
+            is_aged = inode is not None and not inode.is_directory and not ages.is_interval
             if subject.path not in listed:
                 listed.add(subject.path)
+                if is_aged:
+                    self._charge(paths.parent(subject.path), waits=1)
                 if subject.parent is not None:
                     await self._list_for_name(subject.path, subject.parent, top, wanted, ages, since_s)
                 elif (tree := self._use(subject.path, top, ages, now_s, NEVER_S)) is not None:
@@ -331,6 +355,8 @@ class Revalidation:
             check_count += 1
             checked = path if inode is None else subject.path
             has_looked_up |= inode is None and checked not in self._flights
+            if is_aged and checked not in self._flights:
+                self._charge(paths.parent(checked), requests=1)
             await self._once(checked, since_s, partial(self._check, checked, self._by_age(checked, wanted)))
             if inode is None and self._inode(subject.path) is None:
                 self._folder(paths.parent(subject.path)).missed_s = now_s
@@ -547,37 +573,15 @@ class Revalidation:
         task.add_done_callback(self._in_background.discard)
         return task
 
-    # --- folders with many lookups ---------------------------------------------------------------------------------
+    # --- listings in the background --------------------------------------------------------------------------------
 
-    def _found_by_name(self, path: str, ages: Ages, *, was_free: bool) -> None:
-        """Count a lookup if it has loaded its path, and list its folder in the background if that is due."""
+    def _found_by_name(self, path: str, top: str, ages: Ages, *, was_read: bool) -> None:
+        """Count a lookup if it has loaded its path, unless a page is under way, which probably has it."""
         # Under a short age, most statuses of a page would expire before they are used.
-        if not ages.may_reuse or ages.is_interval or (inode := self._inode(path)) is None:
+        if not ages.may_reuse or ages.is_interval or paths.parent(path) in self._sweeps:
             return
-        directory = paths.parent(path)
-        if not self.lists_pages(path):
-            return
-        page = self._asked.found(
-            directory, paths.name(path), self.now_s(), is_directory=inode.is_directory, was_free=was_free
-        )
-        if page is not None:
-            self.start(self._list_ahead(directory, page, self._asked), "list-ahead")
-
-    async def _list_ahead(self, directory: str, page: Page, asked: AskedFolders) -> None:
-        tally, upto = SyncTally(), END
-        try:
-            if self._is_uniform(directory):
-                self.counts.ahead_pages += 1
-                area = Area(directory, page.recursive, loads=False)
-                upto = (await self._compare(area, page.after, Wanted(), tally))[-1].upto
-        except AlluxioError as error:
-            self.counts.failures += not isinstance(error, NotLeader)
-            log.debug("%s was not listed ahead of time: %s", directory, error)
-        finally:
-            path_count = tally.file_count + tally.directory_count
-            asked.listed(directory, page, upto, path_count, tally.new_count)
-
-    # --- busy trees ------------------------------------------------------------------------------------------------
+        if (inode := self._inode(path)) is not None and self.lists_pages(path):
+            self._spend(self.busy.found(path, self.now_s(), is_directory=inode.is_directory, was_read=was_read), top)
 
     def busy_tree_count(self) -> int:
         """Return how many trees are listed ahead of time."""
@@ -589,35 +593,55 @@ class Revalidation:
         if ages.is_interval or not 0 < ages.known_s < math.inf:
             return None
         tree = self.busy.used(path, top, now_s, ages.known_s, confirmed_s)
-        if tree is not None and now_s >= tree.due_s and tree.credit >= 1 and tree.path not in self._sweeps:
-            self._sweeps[tree.path] = asyncio.Event()
-            self.start(self._sweep(tree, top, self._sweeps), "revalidate-tree")
+        if tree is not None and now_s >= tree.due_s:
+            self._spend(tree, top)
         return tree
 
-    async def _sweep(self, tree: Tree, top: str, sweeps: dict[str, asyncio.Event]) -> None:
-        """List the pages of a busy tree that are about to expire, as long as it has credit."""
+    def _spend(self, account: Account, top: str) -> None:
+        if account.path not in self._sweeps and account.next_page() is not None and self._is_uniform(account.path):
+            self._sweeps[account.path] = asyncio.Event()
+            self.start(self._sweep(account, top, self._sweeps), "list-ahead")
+
+    async def _sweep(self, account: Account, top: str, sweeps: dict[str, asyncio.Event]) -> None:
+        """List pages as long as there is credit; of a busy tree, those that are about to expire."""
+        path, tree = account.path, account if isinstance(account, Tree) else None
+        area, began_s = Area(path, recursive=tree is not None or account.balance > 0, loads=False), self.now_s()
         try:
-            # Pages that expire during this pass are left to the next, so that it ends.
-            since_s = self._times.since_s(tree.path, Descendants.NONE, self.now_s() - tree.round_s)
-            after, area = "", Area(tree.path, recursive=True, loads=False)
-            confirmed_upto = partial(self._times.confirmed_upto, tree.path, top, recursive=True, is_loaded=False)
-            while (after := confirmed_upto(after, since_s)) != END:
-                if tree.credit < 1 or self.busy.trees.get(tree.path) is not tree:
+            while (after := account.next_page()) is not None and (tree is None or self.busy.trees.get(path) is tree):
+                if tree is not None:
+                    # Pages that expire during this pass are left to the next, so that it ends.
+                    since_s = self._times.since_s(path, Descendants.NONE, began_s - tree.round_s)
+                    young = self._times.confirmed_upto(path, top, after, since_s, recursive=True, is_loaded=False)
+                    after = END if tree.has_gaps and young != after else young
+                if after == END or await self._list_ahead(account, area, after) == END:
+                    if tree is not None:
+                        tree.completed(self.now_s())
                     return
-                tally = SyncTally()
-                after = (await self._compare(area, after, Wanted(), tally))[-1].upto
-                request_count = 1 if self.lists_pages(tree.path) else 1 + tally.directory_count
-                tree.pay(request_count, tally.new_count)
-                self.counts.ahead_pages += request_count
-                sweeps[tree.path].set()
-                sweeps[tree.path] = asyncio.Event()
-            tree.completed(self.now_s())
+                sweeps[path].set()
+                sweeps[path] = asyncio.Event()
         except AlluxioError as error:
-            self.busy.end(tree)  # its files are checked one by one again
+            account.pay(END, 0, 0, is_useful=False)
+            if tree is not None:
+                self.busy.end(tree)  # its files are checked one by one again
             self.counts.failures += not isinstance(error, NotLeader)
-            log.debug("%s was not listed ahead of time: %s", tree.path, error)
+            log.debug("%s was not listed ahead of time: %s", path, error)
         finally:
-            sweeps.pop(tree.path).set()
+            sweeps.pop(path).set()
+
+    async def _list_ahead(self, account: Account, area: Area, after: str) -> str:
+        """List a page and pay for it; return its last position."""
+        tally = SyncTally()
+        upto = (await self._compare(area, after, Wanted(), tally))[-1].upto
+        request_count = 1 if self.lists_pages(area.path) else 1 + tally.directory_count
+        self.counts.ahead_pages += request_count
+        known_count = tally.file_count + tally.directory_count - tally.new_count - tally.relisted_count
+        # Lookups that find names which no page has follow another program's writes, and a listing cannot keep up.
+        is_useful = tally.new_count > 0
+        if isinstance(account, Tree):
+            is_useful = upto == END or known_count >= USES_PER_REQUEST
+            self._charge(area.path, requests=request_count)
+        account.pay(upto, known_count, tally.new_count, is_useful=is_useful, request_count=request_count)
+        return upto
 
     async def _wait_for_sweep(self, tree: Tree, path: str, top: str, since_s: float) -> None:
         with suppress(TimeoutError), waiting_for(Wait.STORAGE):

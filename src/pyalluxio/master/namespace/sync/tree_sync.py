@@ -351,6 +351,7 @@ class TreeSync:
         if spans is not None:
             relisted_count = await self._compare_names(area, span, new)
             tally.unloaded_count += 0 if area.loads else len(new) - relisted_count
+            tally.relisted_count += relisted_count
             spans.append(span)
         self._doubt_loaded(area, part, listing)
         self._times.listed(
