@@ -79,7 +79,7 @@ def master_gauges(master: Master) -> dict[str, float]:
     copy_count = sum(worker.block_count for worker in workers)
     return {
         **gauges,
-        "Master.AbsentCacheSize": len(master.metadata.absent),
+        "Master.AbsentCacheSize": len(master.metadata.times.absent_s),
         "Master.RevalidationBusyTrees": master.metadata.revalidation.busy_tree_count(),
         "Master.BlockReplicaCount": copy_count,
         "Master.CachedBlockLocations": copy_count,
@@ -191,13 +191,13 @@ def job_counters(totals: Mapping[JobKind, JobTotals]) -> dict[str, float]:
 
 def own_counters(master: Master) -> dict[str, float]:
     """Return the `Master.` counters; `clear_counters` sets them back."""
-    syncs, loads, absent = master.metadata.sync_counts, master.loads.totals, master.metadata.absent
+    syncs, loads = master.metadata.sync_counts, master.loads.totals
     revalidations = master.metadata.revalidation.counts
     return {
         **_call_counters(master.call_times),
         **job_counters(master.jobs.totals),
-        "Master.AbsentCacheHits": absent.hits,
-        "Master.AbsentCacheMisses": absent.misses,
+        "Master.AbsentCacheHits": syncs.absent_hits,
+        "Master.AbsentCacheMisses": syncs.absent_misses,
         "Master.AsyncPersistFail": master.persistence.failure_count,
         "Master.AsyncPersistFileCount": master.persistence.persisted_count,
         "Master.AsyncPersistSuccess": master.persistence.persisted_count,
@@ -237,7 +237,6 @@ def clear_counters(master: Master) -> None:
     master.recalls.counts = LeaseCounts()
     master.metadata.sync_counts = SyncCounts()
     master.metadata.revalidation.counts = RevalidationCounts()
-    master.metadata.absent.hits = master.metadata.absent.misses = 0
     for times in master.file_system.under_storages.call_times.values():
         times.clear()
 

@@ -352,6 +352,23 @@ async def test_a_path_that_is_dropped_or_mounted_is_not_taken_for_absent() -> No
         assert (await master.exists("/d/f"), await master.exists("/m/h")) == (True, True)
 
 
+async def test_an_absence_that_never_expires_ends_with_whatever_may_bring_the_path() -> None:
+    bucket, other = MemoryBucket(["a/f", "b/"]), MemoryBucket(["f"])
+    async with bucket.disk(**{MAX_AGE: "immutable"}).master() as master:
+        paths = ("/b/f", "/m/f", "/own/f", "/left/f")
+        for is_known in (False, True):
+            assert [await length(master, path) for path in paths] == [None] * 4
+            assert bool(bucket.taken()) != is_known
+        await master.delete("/b")
+        await master.rename("/a", "/b")
+        await master.mount("/m", other.uri)
+        await master.mkdir("/own", write_type=CACHE_THROUGH)
+        await master.delete("/own")
+        bucket.store("own/f")
+        bucket.store("left/f")
+        assert [await length(master, path) is not None for path in paths] == [True, True, True, False]
+
+
 async def test_revalidation_keeps_owners_and_modes() -> None:
     """Objects have none, so those of the bucket would replace what users have set."""
     bucket = MemoryBucket(["f"])

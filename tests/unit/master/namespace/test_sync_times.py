@@ -80,3 +80,11 @@ def test_lack_of_room_loses_evidence_but_no_invalidation() -> None:
     assert sum(times.confirmed_s(f"/{number}/below", "/") != NEVER_S for number in range(100)) == 10
     assert sum(times.confirmed_s(f"/{number}", "/") != NEVER_S for number in range(100)) == 10
     assert times.since_s("/forgotten/3", NONE, NEVER_S) >= 3
+
+
+def test_absent_paths_are_bounded_and_belong_to_their_mount() -> None:
+    times = SyncTimes(2)
+    for path in ("/a", "/b", "/c"):
+        times.lacked(path, 1, 0.0)
+    assert [times.is_absent(path, 1) for path in ("/a", "/b", "/c")] == [False, True, True]
+    assert not times.is_absent("/c", 2)

@@ -1,15 +1,15 @@
-"""The leader's memory of under storages: paths that they lack, for answers that never expire.
-
-In memory only, bounded, and lost in a fail-over, after which the storages are checked again. Pure.
-"""
+"""Times of events at paths, which also concern the paths above and below them. Bounded and pure."""
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Iterator
 from enum import IntEnum
 
 from pyalluxio import path as paths
+
+NEVER_S = -math.inf
 
 
 class Descendants(IntEnum):
@@ -20,79 +20,47 @@ class Descendants(IntEnum):
     ALL = 2
 
 
-class AbsentPaths:
-    """Paths that an under storage was found to lack, by mount."""
+class Marks:
+    """For each path, the time of the last event at it, at one of its children, and anywhere below it.
+
+    newest_s   the latest time of all
+    dropped_s  the latest time among the marks that were dropped for lack of room
+    """
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
-        # path -> (mount id, when it was found to be absent, as a number that increases with every event)
-        self._found: OrderedDict[str, tuple[int, int]] = OrderedDict()
-        self._moved: OrderedDict[str, int] = OrderedDict()
-        self._event = 0
-        self._trusted_after = 0
-        self.hits = self.misses = 0  # of `covers`
+        self._times_s: OrderedDict[str, list[float]] = OrderedDict()  # indexed by `Descendants`
+        self.newest_s = self.dropped_s = NEVER_S
 
-    def __len__(self) -> int:
-        return len(self._found)
+    def add(self, path: str, at_s: float) -> None:
+        self.newest_s = max(self.newest_s, at_s)
+        for height, at in enumerate(upwards(path, paths.ROOT)):
+            times_s = self._times_s.setdefault(at, [NEVER_S] * len(Descendants))
+            depth = min(height, Descendants.ALL)
+            times_s[depth] = max(times_s[depth], at_s)
+            self._times_s.move_to_end(at)
+        while len(self._times_s) > self._capacity:
+            self.dropped_s = max(self.dropped_s, *self._times_s.popitem(last=False)[1])
 
-    def add(self, path: str, mount_id: int) -> None:
-        self._event += 1
-        self._found[path] = (mount_id, self._event)
-        self._found.move_to_end(path)
-        if len(self._found) > self._capacity:
-            self._found.popitem(last=False)
+    def latest_s(self, path: str, descendants: Descendants) -> float:
+        """Return the time of the last event at or above a path, or among its `descendants`."""
+        marks = self._times_s
+        if not marks:
+            return NEVER_S
+        latest_s = max(marks[path][: descendants + 1]) if path in marks else NEVER_S
+        for at in upwards(path, paths.ROOT):
+            if at in marks:
+                latest_s = max(latest_s, marks[at][Descendants.NONE])
+        return latest_s
 
-    def covers(self, path: str, mount_path: str, mount_id: int) -> bool:
-        """Return whether the path, or one above it on the same mount, is known to be absent."""
-        at = path
-        while self._found and paths.is_below(at, mount_path):
-            found = self._found.get(at)
-            if found is not None and found[0] == mount_id and self._is_valid(at, found[1]):
-                self.hits += 1
-                return True
-            at = paths.parent(at)
-        self.misses += 1
-        return False
+    def remove_below(self, path: str) -> None:
+        for at in [at for at in self._times_s if paths.has_prefix(at, path)]:
+            del self._times_s[at]
 
-    def _is_valid(self, path: str, event: int) -> bool:
-        if event <= self._trusted_after:
-            return False
-        at = path
-        while at != paths.ROOT:
-            if self._moved.get(at, 0) > event:
-                return False
-            at = paths.parent(at)
-        return True
 
-    def forget(self, path: str) -> None:
-        """Record that the path, and so its ancestors, may exist now."""
-        if not self._found:
-            return
-        at = path
-        while at != paths.ROOT:
-            self._found.pop(at, None)
-            at = paths.parent(at)
-
-    def forget_children(self, path: str, names: Iterable[str]) -> None:
-        """Record that a directory exists, with these children."""
-        if not self._found:
-            return
-        self.forget(path)
-        for name in names:
-            self._found.pop(paths.join(path, name), None)
-
-    def moved_to(self, path: str) -> None:
-        """Record a rename to the path, which may have moved any path below it, too. Cost: O(components)."""
-        if not self._found:
-            return
-        self.forget(path)
-        self._event += 1
-        self._moved[path] = self._event
-        self._moved.move_to_end(path)
-        if len(self._moved) > self._capacity:
-            _, self._trusted_after = self._moved.popitem(last=False)
-
-    def clear(self) -> None:
-        """Forget everything."""
-        self._found.clear()
-        self._moved.clear()
+def upwards(path: str, top: str) -> Iterator[str]:
+    """Yield a path and the directories above it, up to `top`."""
+    yield path
+    while len(path) > len(top):
+        path = path[: path.rfind("/")] or paths.ROOT
+        yield path

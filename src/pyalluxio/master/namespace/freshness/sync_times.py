@@ -3,6 +3,7 @@
 There are two kinds of evidence, each with the time at which the storage was asked:
 
 - A check of one path: the namespace was right about it, whether it exists or not.
+  Where answers never expire, only absence is recorded.
 - A span of a listing: the namespace was right about all positions in a range of keys (`ufs.key_order`) of a directory,
   either about its children or about everything below it. Each page of a listing is a span, so a page after
   `start-after` is evidence for its own range, and the first page of a long listing is older than the last.
@@ -30,13 +31,13 @@ from operator import attrgetter
 from msgspec import Struct
 
 from pyalluxio import path as paths
-from pyalluxio.master.namespace.freshness.path_times import Descendants
+from pyalluxio.master.namespace.freshness.path_times import NEVER_S as NEVER_S
+from pyalluxio.master.namespace.freshness.path_times import Descendants, Marks, upwards
 from pyalluxio.master.ops.listed_page import ListedPage
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.ufs.key_order import END as END
 from pyalluxio.ufs.key_order import among_children
 
-NEVER_S = -math.inf
 REMOVALS_MAX = 100_000
 _COSTED_MAX = 64  # spans that are added up for the cost of a listing
 
@@ -102,44 +103,6 @@ class Listed(Struct, frozen=True):
     status: FoundStatus | None
 
 
-class _Marks:
-    """For each path, the time of the last event at it, at one of its children, and anywhere below it.
-
-    newest_s   the latest time of all
-    dropped_s  the latest time among the marks that were dropped for lack of room
-    """
-
-    def __init__(self, capacity: int) -> None:
-        self._capacity = capacity
-        self._times_s: OrderedDict[str, list[float]] = OrderedDict()  # indexed by `Descendants`
-        self.newest_s = self.dropped_s = NEVER_S
-
-    def add(self, path: str, at_s: float) -> None:
-        self.newest_s = max(self.newest_s, at_s)
-        for height, at in enumerate(_upwards(path, paths.ROOT)):
-            times_s = self._times_s.setdefault(at, [NEVER_S] * len(Descendants))
-            depth = min(height, Descendants.ALL)
-            times_s[depth] = max(times_s[depth], at_s)
-            self._times_s.move_to_end(at)
-        while len(self._times_s) > self._capacity:
-            self.dropped_s = max(self.dropped_s, *self._times_s.popitem(last=False)[1])
-
-    def latest_s(self, path: str, descendants: Descendants) -> float:
-        """Return the time of the last event at or above a path, or among its `descendants`."""
-        marks = self._times_s
-        if not marks:
-            return NEVER_S
-        latest_s = max(marks[path][: descendants + 1]) if path in marks else NEVER_S
-        for at in _upwards(path, paths.ROOT):
-            if at in marks:
-                latest_s = max(latest_s, marks[at][Descendants.NONE])
-        return latest_s
-
-    def remove_below(self, path: str) -> None:
-        for at in [at for at in self._times_s if paths.has_prefix(at, path)]:
-            del self._times_s[at]
-
-
 class SyncTimes:
     """The evidence of one leadership. It keeps up to `capacity` checks, as many spans, and pages up to a size."""
 
@@ -158,6 +121,7 @@ class SyncTimes:
         """Forget everything."""
         self.version += 1
         self._checked_s: OrderedDict[str, float] = OrderedDict()
+        self.absent_s: OrderedDict[tuple[str, int], float] = OrderedDict()  # by path and the id of its mount
         # By (directory, recursive); sorted, and without overlaps.
         self._spans: OrderedDict[tuple[str, bool], list[Span]] = OrderedDict()
         self._span_count = 0
@@ -166,9 +130,9 @@ class SyncTimes:
         self.page_bytes = 0
         self._removed_s: OrderedDict[str, float] = OrderedDict()
         self._last_removal_s = self._lost_removal_s = NEVER_S
-        self._invalid = _Marks(self._capacity)
-        self._forgotten = _Marks(self._capacity)
-        self._stale = _Marks(self._capacity)
+        self._invalid = Marks(self._capacity)
+        self._forgotten = Marks(self._capacity)
+        self._stale = Marks(self._capacity)
 
     def stamp(self, now_s: float) -> float:
         """Return the time for an event: later than all earlier ones, even if the clock has not moved."""
@@ -182,6 +146,13 @@ class SyncTimes:
         self._checked_s[path] = max(asked_s, self._checked_s.pop(path, NEVER_S))
         if len(self._checked_s) > self._capacity:
             self._checked_s.popitem(last=False)
+
+    def lacked(self, path: str, mount_id: int, now_s: float) -> None:
+        """Record that the storage lacks a path whose parent has an inode."""
+        self.absent_s.pop((path, mount_id), None)
+        self.absent_s[path, mount_id] = self.stamp(now_s)
+        if len(self.absent_s) > self._capacity:
+            self.absent_s.popitem(last=False)
 
     def listed(self, directory: str, span: Span, *, recursive: bool) -> None:
         """Record a part of a listing; where it overlaps with others, the younger one counts."""
@@ -310,6 +281,13 @@ class SyncTimes:
             kinds = _OF_HIGHER
         return confirmed_s
 
+    def is_absent(self, path: str, mount_id: int) -> bool:
+        """Return whether `lacked` still holds, at any age, for a path without an inode: it has had none since."""
+        absent_s = self.absent_s.get((path, mount_id), NEVER_S)
+        return absent_s > self.since_s(path, Descendants.NONE, self._lost_removal_s, is_missing=True) and not (
+            self.is_removed(path, absent_s) or self.is_removed(f"{path}/", absent_s)
+        )
+
     def listed_s(self, path: str, directory: str) -> float:
         """Return when a path was last in the recursive listing of a directory above it; at most `confirmed_s`."""
         spans = self._spans.get((directory, True))
@@ -349,7 +327,7 @@ class SyncTimes:
         """Yield the listings that can contain the content of a directory: spans, its position in them, and key."""
         if not recursive and (spans := self._spans.get((directory, False))):
             yield spans, "", (directory, False)
-        for at in _upwards(directory, top):
+        for at in upwards(directory, top):
             if spans := self._spans.get((at, True)):
                 yield spans, "" if at == directory else f"{paths.relative(directory, at)}/", (at, True)
 
@@ -452,14 +430,6 @@ class SyncTimes:
                 return True
             position = position[: position.rfind("/", 0, -1) + 1]
         return False
-
-
-def _upwards(path: str, top: str) -> Iterator[str]:
-    """Yield a path and the directories above it, up to `top`."""
-    yield path
-    while len(path) > len(top):
-        path = path[: path.rfind("/")] or paths.ROOT
-        yield path
 
 
 def _asked_s(spans: list[Span], name: str) -> float:

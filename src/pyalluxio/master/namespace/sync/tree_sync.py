@@ -25,7 +25,7 @@ from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry
 from pyalluxio.master.commit.touched_paths import TouchedPaths
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
-from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.paths_in_use import PathsInUse
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes, segment_of
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -78,14 +78,12 @@ class TreeSync:
     def __init__(
         self,
         master: FileSystemMaster,
-        absent: AbsentPaths,
         times: SyncTimes,
         options_of: Callable[[Wanted], LoadOptions],
         compare_path: Callable[[str, Wanted], Awaitable[PathResult]],
         report_conflict: Callable[[str, FoundStatus], None],
     ) -> None:
         self._master = master
-        self._absent = absent
         self._times = times
         self._options_of = options_of
         self._compare_path = compare_path
@@ -607,11 +605,6 @@ class TreeSync:
             return Applied()
         finally:
             self._applying_count -= 1
-        if len(self._absent):
-            budget = LoopBudget(PAGE_ENTRIES)
-            for path in (path_of(area, each.at) for each in differences):
-                await budget.spend(path)
-                self._absent.forget(path)
         for at, problem in applied.skipped:
             log.warning("%s cannot appear: %s.", path_of(area, at), problem)
         for at, found in applied.conflicts:

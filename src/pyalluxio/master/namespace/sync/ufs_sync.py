@@ -27,7 +27,7 @@ from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
-from pyalluxio.master.namespace.freshness.path_times import AbsentPaths, Descendants
+from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Span, SyncTimes
 from pyalluxio.master.namespace.operations import PLANS_MAX, FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import Loading, Reader, StorageFailed, Wanted, found_status
@@ -81,6 +81,8 @@ class SyncCounts(Struct):
     path_count: int = 0
     failed_path_count: int = 0
     duration_ms: int = 0
+    absent_hits: int = 0
+    absent_misses: int = 0
 
     def add(self, *, failed: bool, duration_ms: int) -> None:
         self.succeeded += not failed
@@ -108,13 +110,12 @@ class Metadata:
         # Any reader can send a TTL, and the master would delete or free the loaded files with its own rights.
         self._ignores_ttl = conf.boolean("alluxio.master.metadata.sync.ignore.ttl") or master.settings.is_secure
         self._remembers_failures = conf.boolean("alluxio.master.metadata.sync.report.failure")
-        self.absent = AbsentPaths(capacity)
         self._known = KnownNames(capacity)
         self.times = SyncTimes(capacity, conf.size_bytes("alluxio.master.ufs.listing.cache.size"))
         self.sync_counts = SyncCounts()
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
         self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
-        trees = TreeSync(master, self.absent, self.times, self._options, self._compare_path, self._report_conflict)
+        trees = TreeSync(master, self.times, self._options, self._compare_path, self._report_conflict)
         self._trees = trees
         self.in_use = trees.in_use
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
@@ -131,7 +132,6 @@ class Metadata:
         """
         for task in self.in_background:
             task.cancel()
-        self.absent.clear()
         self._known.clear()
         self.times.clear()
         self.revalidation.reset()
@@ -141,9 +141,13 @@ class Metadata:
 
     def is_known_absent(self, path: str) -> bool:
         """Return whether the under storage was found to lack the path, and it cannot have appeared since."""
-        with self._master.view() as context:
-            mount = context.mounts.mount_of(path)
-        return self.absent.covers(path, mount.path, mount.mount_id)
+        is_absent = False
+        with suppress(InvalidPath), self._master.view() as context:
+            found, mount_id = lookup(context.tx, path), context.mounts.mount_of(path).mount_id
+            is_absent = not found.is_complete and self.times.is_absent(found.path_of(len(found.inodes)), mount_id)
+        self.sync_counts.absent_hits += is_absent
+        self.sync_counts.absent_misses += not is_absent
+        return is_absent
 
     def _health(self, path: str) -> StorageHealth:
         with self._master.view() as context:
@@ -173,12 +177,12 @@ class Metadata:
                     self.forget(entry.new_path)  # a directory has brought its unloaded objects
 
     def _note_absent(self, component: Missing) -> None:
-        self.absent.add(component.path, component.mount_id)
         with self._master.view() as context:
             top = context.mounts.mount_of(component.path).path
         if self._trees.is_comparing or self.times.is_unloaded(component.path, top):
             for is_directory in (False, True):
                 self.times.removed(component.path, self._master.clock.monotonic_s(), is_directory=is_directory)
+        self.times.lacked(component.path, component.mount_id, self._master.clock.monotonic_s())
 
     @contextmanager
     def creating(self, path: str, *, is_directory: bool) -> Iterator[None]:
@@ -188,20 +192,18 @@ class Metadata:
             found = lookup(context.tx, path)
             if len(found.inodes) < len(found.names) + is_directory:
                 mount, top = context.mounts.mount_of(path), found.path_of(len(found.inodes))
-                if self._was_lacking(context, path) or self.absent.covers(top, mount.path, mount.mount_id):
+                if self._was_lacking(context, path) or self.times.is_absent(top, mount.mount_id):
                     depth = len(found.inodes)
                 absent_s = self.times.confirmed_s(top, mount.path)
                 if absent_s != NEVER_S and not self.times.is_unloaded(top, mount.path):
                     self.times.whole(top, absent_s)  # a listing of its parent alone would not answer for its content
         yield
-        self.absent.forget(path)
         if depth is not None:
             with suppress(InvalidPath, NotLeader), self._master.view() as context:
                 self._known.began_empty(context, path, depth)
 
     def wrote(self, path: str) -> None:
         """Note that a client has just written a file: the namespace is as current as any answer of the storage."""
-        self.absent.forget(path)
         if self.revalidation.has_max_age(path) and not paths.is_temporary(path):
             self.times.checked(path, self.revalidation.now_s())
 
@@ -210,7 +212,6 @@ class Metadata:
 
         is_known_version  the storage has shown that this was the file of the namespace
         """
-        self.absent.moved_to(target)
         if is_known_version or paths.is_temporary(source):
             self.wrote(target)
             return
@@ -273,7 +274,6 @@ class Metadata:
         path, below, asked_s = reader.path, looked_up.missing, looked_up.asked_s
         is_evidence = is_sync or self.revalidation.has_max_age(path)
         if looked_up.exists:
-            self.absent.forget(path)
             if is_evidence:
                 self._note_changed(below[0].path, asked_s)
                 self.times.checked(path, asked_s)
@@ -336,7 +336,6 @@ class Metadata:
         await self._master.write(
             None, lambda context: load_metadata.load_path(context, found, statuses, options), (found,), lock
         )
-        self.absent.forget(found)
         return len(statuses)
 
     def _note_loaded(self, below: Sequence[Missing], found_count: int, asked_s: float) -> None:
@@ -454,8 +453,6 @@ class Metadata:
 
     def forgot(self, forgotten: Sequence[str]) -> None:
         """Note that the inodes of stored paths were dropped."""
-        for path in forgotten:
-            self.absent.forget(path)
         for directory in dict.fromkeys(map(paths.parent, forgotten)):
             self.times.forgot_in(directory, self._master.clock.monotonic_s())
 

@@ -51,7 +51,6 @@ class MountCalls:
         await self._metadata.load_parent(wanted.path)
         operation = Operation(mount.plan, mount.run, is_long=True)
         await self._master.write_planned(Planned(call.user, (wanted.path,), operation, wanted))
-        self._metadata.absent.forget(wanted.path)
         return messages.MountPResponse()
 
     async def update_mount(self, request: Any, call: Call) -> Any:
