@@ -415,11 +415,13 @@ class BlockHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("tookMoreBlocks",)
+    TOOKMOREBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    tookMoreBlocks: bool
+    def __init__(self, tookMoreBlocks: _Optional[bool] = ...) -> None: ...
 
 class CommitBlockPRequest(_message.Message):
-    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile")
+    __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile", "moreBlockIds")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
     USEDBYTESONTIER_FIELD_NUMBER: _ClassVar[int]
     TIERALIAS_FIELD_NUMBER: _ClassVar[int]
@@ -428,6 +430,7 @@ class CommitBlockPRequest(_message.Message):
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
     MEDIUMTYPE_FIELD_NUMBER: _ClassVar[int]
     NEEDSFILE_FIELD_NUMBER: _ClassVar[int]
+    MOREBLOCKIDS_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     usedBytesOnTier: int
     tierAlias: str
@@ -436,7 +439,8 @@ class CommitBlockPRequest(_message.Message):
     options: CommitBlockPOptions
     mediumType: str
     needsFile: bool
-    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ..., needsFile: _Optional[bool] = ...) -> None: ...
+    moreBlockIds: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTier: _Optional[int] = ..., tierAlias: _Optional[str] = ..., blockId: _Optional[int] = ..., length: _Optional[int] = ..., options: _Optional[_Union[CommitBlockPOptions, _Mapping]] = ..., mediumType: _Optional[str] = ..., needsFile: _Optional[bool] = ..., moreBlockIds: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CommitBlockPOptions(_message.Message):
     __slots__ = ()

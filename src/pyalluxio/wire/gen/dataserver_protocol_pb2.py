@@ -17,7 +17,7 @@ from pyalluxio.wire.gen import dataserver_status_pb2 as pyalluxio_dot_wire_dot_g
 from pyalluxio.wire.gen import acl_pb2 as pyalluxio_dot_wire_dot_gen_dot_acl__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,pyalluxio/wire/gen/dataserver_protocol.proto\x12\x18\x61lluxio.proto.dataserver\x1a*pyalluxio/wire/gen/dataserver_status.proto\x1a\x1cpyalluxio/wire/gen/acl.proto\"\xd4\x01\n\x13OpenUfsBlockOptions\x12\x10\n\x08ufs_path\x18\x01 \x01(\t\x12\x16\n\x0eoffset_in_file\x18\x02 \x01(\x03\x12\x12\n\nblock_size\x18\x03 \x01(\x03\x12\x1d\n\x15maxUfsReadConcurrency\x18\x04 \x01(\x05\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x10\n\x08no_cache\x18\x06 \x01(\x08\x12\x0c\n\x04user\x18\x07 \x01(\t\x12\x19\n\x11\x62lock_in_ufs_tier\x18\x08 \x01(\x08\x12\x14\n\x0b\x63ontentHash\x18\xa4N \x01(\t\"\xe9\x02\n\x14\x43reateUfsFileOptions\x12\x10\n\x08ufs_path\x18\x01 \x01(\t\x12\r\n\x05owner\x18\x02 \x01(\t\x12\r\n\x05group\x18\x03 \x01(\t\x12\x0c\n\x04mode\x18\x04 \x01(\x05\x12\x10\n\x08mount_id\x18\x05 \x01(\x03\x12\x34\n\x03\x61\x63l\x18\x06 \x01(\x0b\x32\'.alluxio.proto.shared.AccessControlList\x12\x10\n\x07\x66ile_id\x18\x91N \x01(\x03\x12\x18\n\x0ftarget_ufs_path\x18\x92N \x01(\t\x12\x11\n\x08only_new\x18\x93N \x01(\x08\x12\x13\n\nif_file_id\x18\x94N \x01(\x03\x12I\n\x05xattr\x18\x9aN \x03(\x0b\x32\x39.alluxio.proto.dataserver.CreateUfsFileOptions.XattrEntry\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"Y\n\x15\x43reateUfsBlockOptions\x12\x1c\n\x14\x62ytes_in_block_store\x18\x01 \x01(\x03\x12\x10\n\x08mount_id\x18\x02 \x01(\x03\x12\x10\n\x08\x66\x61llback\x18\x03 \x01(\x08\"J\n\x08Response\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.alluxio.proto.status.PStatus\x12\x0f\n\x07message\x18\x02 \x01(\t')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,pyalluxio/wire/gen/dataserver_protocol.proto\x12\x18\x61lluxio.proto.dataserver\x1a*pyalluxio/wire/gen/dataserver_status.proto\x1a\x1cpyalluxio/wire/gen/acl.proto\"\xd4\x01\n\x13OpenUfsBlockOptions\x12\x10\n\x08ufs_path\x18\x01 \x01(\t\x12\x16\n\x0eoffset_in_file\x18\x02 \x01(\x03\x12\x12\n\nblock_size\x18\x03 \x01(\x03\x12\x1d\n\x15maxUfsReadConcurrency\x18\x04 \x01(\x05\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x10\n\x08no_cache\x18\x06 \x01(\x08\x12\x0c\n\x04user\x18\x07 \x01(\t\x12\x19\n\x11\x62lock_in_ufs_tier\x18\x08 \x01(\x08\x12\x14\n\x0b\x63ontentHash\x18\xa4N \x01(\t\"\x81\x03\n\x14\x43reateUfsFileOptions\x12\x10\n\x08ufs_path\x18\x01 \x01(\t\x12\r\n\x05owner\x18\x02 \x01(\t\x12\r\n\x05group\x18\x03 \x01(\t\x12\x0c\n\x04mode\x18\x04 \x01(\x05\x12\x10\n\x08mount_id\x18\x05 \x01(\x03\x12\x34\n\x03\x61\x63l\x18\x06 \x01(\x0b\x32\'.alluxio.proto.shared.AccessControlList\x12\x10\n\x07\x66ile_id\x18\x91N \x01(\x03\x12\x18\n\x0ftarget_ufs_path\x18\x92N \x01(\t\x12\x11\n\x08only_new\x18\x93N \x01(\x08\x12\x13\n\nif_file_id\x18\x94N \x01(\x03\x12I\n\x05xattr\x18\x9aN \x03(\x0b\x32\x39.alluxio.proto.dataserver.CreateUfsFileOptions.XattrEntry\x12\x16\n\rextended_hash\x18\x88O \x01(\t\x1a,\n\nXattrEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"Y\n\x15\x43reateUfsBlockOptions\x12\x1c\n\x14\x62ytes_in_block_store\x18\x01 \x01(\x03\x12\x10\n\x08mount_id\x18\x02 \x01(\x03\x12\x10\n\x08\x66\x61llback\x18\x03 \x01(\x08\"J\n\x08Response\x12-\n\x06status\x18\x01 \x01(\x0e\x32\x1d.alluxio.proto.status.PStatus\x12\x0f\n\x07message\x18\x02 \x01(\t')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -29,11 +29,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_OPENUFSBLOCKOPTIONS']._serialized_start=149
   _globals['_OPENUFSBLOCKOPTIONS']._serialized_end=361
   _globals['_CREATEUFSFILEOPTIONS']._serialized_start=364
-  _globals['_CREATEUFSFILEOPTIONS']._serialized_end=725
-  _globals['_CREATEUFSFILEOPTIONS_XATTRENTRY']._serialized_start=681
-  _globals['_CREATEUFSFILEOPTIONS_XATTRENTRY']._serialized_end=725
-  _globals['_CREATEUFSBLOCKOPTIONS']._serialized_start=727
-  _globals['_CREATEUFSBLOCKOPTIONS']._serialized_end=816
-  _globals['_RESPONSE']._serialized_start=818
-  _globals['_RESPONSE']._serialized_end=892
+  _globals['_CREATEUFSFILEOPTIONS']._serialized_end=749
+  _globals['_CREATEUFSFILEOPTIONS_XATTRENTRY']._serialized_start=705
+  _globals['_CREATEUFSFILEOPTIONS_XATTRENTRY']._serialized_end=749
+  _globals['_CREATEUFSBLOCKOPTIONS']._serialized_start=751
+  _globals['_CREATEUFSBLOCKOPTIONS']._serialized_end=840
+  _globals['_RESPONSE']._serialized_start=842
+  _globals['_RESPONSE']._serialized_end=916
 # @@protoc_insertion_point(module_scope)

@@ -31,7 +31,7 @@ class OpenUfsBlockOptions(_message.Message):
     def __init__(self, ufs_path: _Optional[str] = ..., offset_in_file: _Optional[int] = ..., block_size: _Optional[int] = ..., maxUfsReadConcurrency: _Optional[int] = ..., mountId: _Optional[int] = ..., no_cache: _Optional[bool] = ..., user: _Optional[str] = ..., block_in_ufs_tier: _Optional[bool] = ..., contentHash: _Optional[str] = ...) -> None: ...
 
 class CreateUfsFileOptions(_message.Message):
-    __slots__ = ("ufs_path", "owner", "group", "mode", "mount_id", "acl", "file_id", "target_ufs_path", "only_new", "if_file_id", "xattr")
+    __slots__ = ("ufs_path", "owner", "group", "mode", "mount_id", "acl", "file_id", "target_ufs_path", "only_new", "if_file_id", "xattr", "extended_hash")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -50,6 +50,7 @@ class CreateUfsFileOptions(_message.Message):
     ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
     IF_FILE_ID_FIELD_NUMBER: _ClassVar[int]
     XATTR_FIELD_NUMBER: _ClassVar[int]
+    EXTENDED_HASH_FIELD_NUMBER: _ClassVar[int]
     ufs_path: str
     owner: str
     group: str
@@ -61,7 +62,8 @@ class CreateUfsFileOptions(_message.Message):
     only_new: bool
     if_file_id: int
     xattr: _containers.ScalarMap[str, bytes]
-    def __init__(self, ufs_path: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., mount_id: _Optional[int] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., file_id: _Optional[int] = ..., target_ufs_path: _Optional[str] = ..., only_new: _Optional[bool] = ..., if_file_id: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
+    extended_hash: str
+    def __init__(self, ufs_path: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., mount_id: _Optional[int] = ..., acl: _Optional[_Union[_acl_pb2.AccessControlList, _Mapping]] = ..., file_id: _Optional[int] = ..., target_ufs_path: _Optional[str] = ..., only_new: _Optional[bool] = ..., if_file_id: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., extended_hash: _Optional[str] = ...) -> None: ...
 
 class CreateUfsBlockOptions(_message.Message):
     __slots__ = ("bytes_in_block_store", "mount_id", "fallback")
