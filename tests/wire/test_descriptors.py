@@ -200,6 +200,7 @@ ADDITIONS = {
         "withAllBlocks": 10005,
         "mayBeDeferred": 10006,
         "ifFileId": 10007,
+        "session": 10100,
         "hasDefaultMode": 10020,
         "unmaskedMode": 10021,
     },
@@ -210,6 +211,7 @@ ADDITIONS = {
         "knowsIfFileId": 10004,
         "publishesOnce": 10005,
         "knowsDefaultMode": 10020,
+        "sessionRenewalMs": 10100,
     },
     "alluxio.grpc.file.GetNewBlockIdForFilePOptions": {"fileId": 10001, "lengthBytes": 10002},
     "alluxio.grpc.file.CompleteFilePOptions": {"fileId": 10001, "xattr": 10002, "nextRename": 10003},
@@ -220,7 +222,12 @@ ADDITIONS = {
     "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002, "sticky": 10020},
     "alluxio.grpc.file.CheckConsistencyPOptions": {"descendants": 10001},
     "alluxio.grpc.file.CheckConsistencyPResponse": {"directories": 10001},
-    "alluxio.grpc.file.RenamePOptions": {"replaceFile": 10001, "completeFile": 10002, "ifFileId": 10003},
+    "alluxio.grpc.file.RenamePOptions": {
+        "replaceFile": 10001,
+        "completeFile": 10002,
+        "ifFileId": 10003,
+        "session": 10100,
+    },
     "alluxio.grpc.file.RenamePResponse": {"replacedFile": 10001},
     "alluxio.grpc.job.JobInfo": {"facts": 10001},
     "alluxio.grpc.job.SubmitRequest": {"job": 10001},
@@ -261,6 +268,9 @@ ADDITIONS = {
         "publication": 10040,
         "publication_closed": 10041,
         "lease": 10090,
+        "session": 10100,
+        "lock": 10101,
+        "writer": 10102,
     },
     "alluxio.grpc.file.PersistFile": {"tempUfsPath": 10001, "fileInfo": 10002},
     "alluxio.grpc.block.BlockHeartbeatPResponse": {
@@ -286,6 +296,9 @@ ADDED_MESSAGES = {
     "proto2 alluxio.proto.journal.PublicationEntry",
     "proto2 alluxio.proto.journal.PublicationClosedEntry",
     "proto2 alluxio.proto.journal.LeaseEntry",
+    "proto2 alluxio.proto.journal.SessionEntry",
+    "proto2 alluxio.proto.journal.LockEntry",
+    "proto2 alluxio.proto.journal.WriterEntry",
 }
 
 

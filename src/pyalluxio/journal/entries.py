@@ -556,6 +556,50 @@ class LeaseEntry(Struct):
     is_held: bool
 
 
+class SessionEntry(Struct):
+    """A session that may hold locks. It is dropped once it has ended and holds none.
+
+    epoch     random; a session that begins again gets another one
+    sequence  of its latest change of a lock
+    """
+
+    id: int
+    epoch: int
+    user: str
+    client: str
+    sequence: int = 0
+    lock_count: int = 0
+    has_ended: bool = False
+
+
+class LockEntry(Struct):
+    """All that one owner in a session's epoch holds of a path; `ranges` as in `wire/sessions.py`."""
+
+    epoch: int
+    path: str
+    owner: str
+    is_flock: bool
+    ranges: tuple[int, ...] = ()
+
+
+class WriterEntry(Struct):
+    """The session that writes a file, until that is complete and has its own name.
+
+    epoch     if not 0, the file is written under a lock, and cannot be stored after this epoch
+    own_name  what a silent writer's file was called before it was hidden; it had this TTL, too
+    """
+
+    file_id: int
+    session_id: int
+    user: str
+    client: str
+    epoch: int = 0
+    is_silent: bool = False
+    own_name: str = ""
+    own_ttl_ms: int = 0
+    own_ttl_action: int = 0
+
+
 # --- entries of older versions: read, never written ------------------------------------------------------------------
 
 
@@ -642,6 +686,9 @@ Entry = (
     | PublicationEntry
     | PublicationClosedEntry
     | LeaseEntry
+    | SessionEntry
+    | LockEntry
+    | WriterEntry
     | CatalogEntry
     | AsyncPersistRequestEntry
     | CompleteFileEntry

@@ -40,6 +40,7 @@ SERVICES: dict[str, str] = {
     "pyalluxio.block.FirstReadService": "first_read",
     "pyalluxio.block.GrantService": "grant",
     "pyalluxio.block.HoldService": "hold",
+    "pyalluxio.session.SessionService": "session",
     "pyalluxio.block.SmallBlockService": "small_block",
     "pyalluxio.copy.CopyService": "copy",
     "pyalluxio.lease.LeaseService": "lease",

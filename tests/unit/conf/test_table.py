@@ -48,6 +48,7 @@ OWN_KEYS = {
     "alluxio.master.embedded.journal.snapshot.log.size",
     "alluxio.master.feature.level.rise.delay",
     "alluxio.master.feature.level.rise.enabled",
+    "alluxio.master.session.timeout",
     "alluxio.master.mount.folder.check.enabled",
     "alluxio.master.mount.superuser.required",
     "alluxio.master.mount.user.buckets.enabled",

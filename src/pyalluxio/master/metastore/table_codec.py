@@ -28,9 +28,12 @@ from pyalluxio.journal.entries import (
     JobProgressEntry,
     JobState,
     LoadJobEntry,
+    LockEntry,
     PublicationEntry,
+    SessionEntry,
     TokenEntry,
     UfsMode,
+    WriterEntry,
 )
 from pyalluxio.master.metastore import inode_codec
 from pyalluxio.master.state import tx as tables
@@ -270,6 +273,13 @@ _PATHS_BY_NUMBER = Codec(
     head_bytes=8,
 )
 
+_LOCKS = Codec(
+    lambda key: _PAIR.pack(*key),
+    lambda key, value: msgspec.json.encode(value),
+    msgspec.json.Decoder(LockEntry).decode,
+    _pair_of,
+)
+
 CODECS: dict[str, Codec] = {
     tables.INODES.name: _by_int(inode_codec.encode, inode_codec.decode),
     tables.EDGES.name: Codec(_int_text_key, _encode_edge, _decode_edge, _edge_of, has_buckets=True, head_bytes=8),
@@ -296,6 +306,10 @@ CODECS: dict[str, Codec] = {
     tables.PATH_PROPERTIES.name: _by_text(_same, _same),
     tables.SYNC_POINTS.name: _PATHS_BY_NUMBER,
     tables.LEASES.name: _PATHS_BY_NUMBER,
+    tables.SESSIONS.name: _struct_by_int(SessionEntry),
+    tables.LOCKS.name: _LOCKS,
+    tables.PATH_LOCKS.name: _LOCKS,
+    tables.WRITERS.name: _struct_by_int(WriterEntry),
     tables.SYNC_TX_IDS.name: _by_int(_SIGNED.pack, _decode_signed),
     tables.LOAD_JOBS.name: _by_text(_load_job_to_json, _load_job_from_json),
     tables.JOBS.name: _struct_by_int(JobEntry),

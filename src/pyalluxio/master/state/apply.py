@@ -20,7 +20,7 @@ from pyalluxio.errors import AlluxioError, InvariantViolated
 from pyalluxio.ids import NO_PARENT_ID, ROOT_INODE_ID, block_id, container_id
 from pyalluxio.journal import entries as e
 from pyalluxio.master.state import acl as acls
-from pyalluxio.master.state import features, indexes, intents, loaded, operation_ids
+from pyalluxio.master.state import features, indexes, intents, loaded, operation_ids, sessions
 from pyalluxio.master.state.effects import (
     BlockRecorded,
     Effect,
@@ -235,6 +235,7 @@ def _rename(tx: Tx, entry: e.RenameEntry, effects: list[Effect]) -> None:
     inode.parent_id, inode.name = new_parent_id, new_name
     loaded.put(tx, inode)
     tx.put(EDGES, (new_parent_id, new_name), inode.id)
+    sessions.drop_finished_writer(tx, inode)
 
 
 # --- attributes ----------------------------------------------------------------------------------------------------
@@ -299,6 +300,7 @@ def _update_inode_file(tx: Tx, entry: e.UpdateInodeFileEntry, effects: list[Effe
         inode.length_bytes = entry.length
     if entry.completed is not None:
         inode.completed = entry.completed
+        sessions.drop_finished_writer(tx, inode)
     if entry.cacheable is not None:
         inode.cacheable = entry.cacheable
     if entry.set_blocks:
@@ -628,6 +630,9 @@ _HANDLERS: dict[type, Callable[[Tx, Any, list[Effect]], None]] = {
     e.CertificateRevokedEntry: _certificate_revoked,
     e.CertificateRestoredEntry: _certificate_restored,
     e.LeaseEntry: _lease,
+    e.SessionEntry: sessions.apply_session,
+    e.LockEntry: sessions.apply_lock,
+    e.WriterEntry: sessions.apply_writer,
     e.PublicationEntry: _publication,
     e.PublicationClosedEntry: _publication_closed,
     e.AsyncPersistRequestEntry: _async_persist_request,

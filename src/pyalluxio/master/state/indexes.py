@@ -7,7 +7,7 @@ from pyalluxio.master.state import intents
 from pyalluxio.master.state.effects import Effect, PinChanged
 from pyalluxio.master.state.inode import NO_REPLICATION_MAX, Inode
 from pyalluxio.master.state.ttl import due_time_ms
-from pyalluxio.master.state.tx import PINNED, PUBLISHING, REPLICATION_LIMITED, TO_BE_PERSISTED, TTL, Tx
+from pyalluxio.master.state.tx import PINNED, PUBLISHING, REPLICATION_LIMITED, TO_BE_PERSISTED, TTL, WRITERS, Tx
 
 
 def keeps_blocks(inode: Inode) -> bool:
@@ -91,5 +91,6 @@ def remove(tx: Tx, inode: Inode, effects: list[Effect]) -> None:
     if inode.temp_ufs_path:
         tx.delete(PUBLISHING, inode.id)
     tx.delete(REPLICATION_LIMITED, inode.id)
+    tx.delete(WRITERS, inode.id)
     if keeps_blocks(inode):
         effects.append(PinChanged(inode.id, False))

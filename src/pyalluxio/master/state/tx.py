@@ -14,7 +14,17 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
-from pyalluxio.journal.entries import JobEntry, JobProgressEntry, LoadJobEntry, PublicationEntry, TokenEntry, UfsMode
+from pyalluxio.journal.entries import (
+    JobEntry,
+    JobProgressEntry,
+    LoadJobEntry,
+    LockEntry,
+    PublicationEntry,
+    SessionEntry,
+    TokenEntry,
+    UfsMode,
+    WriterEntry,
+)
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.mount_table import MountTable
 
@@ -58,6 +68,11 @@ JOB_FAILURES: Table[tuple[int, int], tuple[str, str, int]] = Table("job_failures
 TOKENS: Table[str, TokenEntry] = Table("tokens")  # by the hash of the secret
 REVOKED_CERTIFICATES: Table[str, int] = Table("revoked_certificates")  # serial number -> since when, in ms
 LEASES: Table[tuple[int, str], bool] = Table("leases")  # (holder, top of a tree); not in backups
+# These four are not in backups either; `sessions.py` has their keys.
+SESSIONS: Table[int, SessionEntry] = Table("sessions")
+LOCKS: Table[tuple[int, int], LockEntry] = Table("locks")  # by epoch
+PATH_LOCKS: Table[tuple[int, int], LockEntry] = Table("path_locks")  # the same, by path
+WRITERS: Table[int, WriterEntry] = Table("writers")  # by file id
 META: Table[str, bytes] = Table("meta", journaled=False)  # applied index and term, Raft configuration
 
 TABLES: tuple[Table[Any, Any], ...] = (
@@ -89,6 +104,10 @@ TABLES: tuple[Table[Any, Any], ...] = (
     REVOKED_CERTIFICATES,
     PUBLICATIONS,
     LEASES,
+    SESSIONS,
+    LOCKS,
+    PATH_LOCKS,
+    WRITERS,
     META,
 )
 
@@ -104,6 +123,7 @@ OF_INODES: tuple[Table[Any, Any], ...] = (
     REPLICATION_LIMITED,
     LOADED,
     MOVED_IDS,
+    WRITERS,
 )
 
 # Keys of COUNTERS and TEXTS.

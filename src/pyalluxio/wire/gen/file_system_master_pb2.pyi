@@ -3,6 +3,7 @@ from pyalluxio.wire.gen import fscommon_pb2 as _fscommon_pb2
 from pyalluxio.wire.gen import journal_file_pb2 as _journal_file_pb2
 from pyalluxio.wire.gen import key_listing_pb2 as _key_listing_pb2
 from pyalluxio.wire.gen import publication_pb2 as _publication_pb2
+from pyalluxio.wire.gen import session_pb2 as _session_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -304,7 +305,7 @@ class CreateDirectoryPRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., options: _Optional[_Union[CreateDirectoryPOptions, _Mapping]] = ...) -> None: ...
 
 class CreateFilePResponse(_message.Message):
-    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "knowsDefaultMode")
+    __slots__ = ("fileInfo", "knowsFileIds", "onlyBlockId", "isDeferred", "knowsIfFileId", "publishesOnce", "knowsDefaultMode", "sessionRenewalMs")
     FILEINFO_FIELD_NUMBER: _ClassVar[int]
     KNOWSFILEIDS_FIELD_NUMBER: _ClassVar[int]
     ONLYBLOCKID_FIELD_NUMBER: _ClassVar[int]
@@ -312,6 +313,7 @@ class CreateFilePResponse(_message.Message):
     KNOWSIFFILEID_FIELD_NUMBER: _ClassVar[int]
     PUBLISHESONCE_FIELD_NUMBER: _ClassVar[int]
     KNOWSDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
+    SESSIONRENEWALMS_FIELD_NUMBER: _ClassVar[int]
     fileInfo: FileInfo
     knowsFileIds: bool
     onlyBlockId: int
@@ -319,10 +321,11 @@ class CreateFilePResponse(_message.Message):
     knowsIfFileId: bool
     publishesOnce: bool
     knowsDefaultMode: bool
-    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ...) -> None: ...
+    sessionRenewalMs: int
+    def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode", "session")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -354,6 +357,7 @@ class CreateFilePOptions(_message.Message):
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
     HASDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
     UNMASKEDMODE_FIELD_NUMBER: _ClassVar[int]
+    SESSION_FIELD_NUMBER: _ClassVar[int]
     blockSizeBytes: int
     recursive: bool
     mode: _common_pb2.PMode
@@ -378,7 +382,8 @@ class CreateFilePOptions(_message.Message):
     ifFileId: int
     hasDefaultMode: bool
     unmaskedMode: _common_pb2.PMode
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ...) -> None: ...
+    session: _session_pb2.Session
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -899,20 +904,22 @@ class RenamePResponse(_message.Message):
     def __init__(self, replacedFile: _Optional[bool] = ...) -> None: ...
 
 class RenamePOptions(_message.Message):
-    __slots__ = ("commonOptions", "persist", "s3SyntaxOptions", "replaceFile", "completeFile", "ifFileId")
+    __slots__ = ("commonOptions", "persist", "s3SyntaxOptions", "replaceFile", "completeFile", "ifFileId", "session")
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     PERSIST_FIELD_NUMBER: _ClassVar[int]
     S3SYNTAXOPTIONS_FIELD_NUMBER: _ClassVar[int]
     REPLACEFILE_FIELD_NUMBER: _ClassVar[int]
     COMPLETEFILE_FIELD_NUMBER: _ClassVar[int]
     IFFILEID_FIELD_NUMBER: _ClassVar[int]
+    SESSION_FIELD_NUMBER: _ClassVar[int]
     commonOptions: FileSystemMasterCommonPOptions
     persist: bool
     s3SyntaxOptions: S3SyntaxOptions
     replaceFile: bool
     completeFile: bool
     ifFileId: int
-    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persist: _Optional[bool] = ..., s3SyntaxOptions: _Optional[_Union[S3SyntaxOptions, _Mapping]] = ..., replaceFile: _Optional[bool] = ..., completeFile: _Optional[bool] = ..., ifFileId: _Optional[int] = ...) -> None: ...
+    session: _session_pb2.Session
+    def __init__(self, commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persist: _Optional[bool] = ..., s3SyntaxOptions: _Optional[_Union[S3SyntaxOptions, _Mapping]] = ..., replaceFile: _Optional[bool] = ..., completeFile: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ...) -> None: ...
 
 class RenamePRequest(_message.Message):
     __slots__ = ("path", "dstPath", "options")
