@@ -325,7 +325,7 @@ class Master:
     def _supply_of_leases(self) -> Supply:
         """Connect leases to everything that changes a status without a commit."""
         files, registry, times = self.file_system, self.block_master.registry, self.metadata.times
-        supply = Supply(files, registry, self.recalls, self.block_master.options.grants_read_leases)
+        supply = Supply(files, self.metadata, registry, self.recalls, self.block_master.options.grants_read_leases)
 
         def blocks_moved(block_ids: Sequence[int]) -> None:
             supply.blocks_moved(block_ids)
@@ -333,7 +333,8 @@ class Master:
 
         registry.blocks.on_moved = registry.partial.on_moved = blocks_moved
         times.on_listed, times.on_invalid = supply.listed, self.recalls.send
-        files.recall, files.choose_container = self.recalls.recall, supply.container_for
+        files.recall, files.choose_container = self.recalls.withdraw, supply.container_for
+        files.closing, files.note_cold_read = self.recalls.closing, supply.read_cold
         return supply
 
     def _properties_changed(self) -> None:

@@ -1,7 +1,8 @@
 """What the leader and a worker agree on about leases; see docs/internals/leases.md. Pure.
 
 A *scope* is what a recall names: a path with everything below it, or, with a slash appended, only the paths directly
-in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`.
+in a folder. So `/a/b` is in the scopes `/a/b`, `/a/`, `/a` and `/`, and `/a` is also in `//`. The scope
+`/a/?` contains no path, since no name has a question mark, but the open trees at and below `/a`.
 """
 
 from __future__ import annotations
@@ -9,12 +10,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from pyalluxio.path import is_plain
+
 SERVICE: Final = "pyalluxio.lease.LeaseService"
 LEASE_S: Final = 2.9
 IDLE_WAIT_S: Final = 20.0  # the longest time for which the leader holds a renewal back
 PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer paths
 # Of each kind in one report. A few uses are enough to keep a tree busy (`busy_trees.py`).
-REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64}
+REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64, "checked": 256}
+ADOPTED_MAX: Final = 128  # objects in one call
+ADOPTED_WITHIN_S: Final = 5.0  # of their request
+OPEN: Final = "/?"
 
 
 class Renewal(NamedTuple):
@@ -57,3 +63,8 @@ def scopes_of(path: str) -> list[str]:
     """Return the scopes that contain a path."""
     chain = upwards(path)
     return [*chain, chain[1] + "/"] if len(chain) > 1 else chain
+
+
+def may_be_fetched(path: str) -> bool:
+    """Return whether a path in an open tree is simply its key: canonical, and none of the cluster's own names."""
+    return len(path) <= PATH_BYTES_MAX and is_plain(path) and path.isprintable() and ".alluxio" not in path

@@ -8,6 +8,8 @@
 | `demand` | which trees are worth a lease. Pure |
 | `statuses` | what a worker gets for a path, and who may read it |
 | `supply` | finds the statuses that each worker should get |
+| `surveys` | the trees in which workers may fetch files by themselves |
+| `adoption` | gives inodes to those files |
 | `path_owners` | the worker of a path, and file ids whose first block it owns. Pure |
 
 Only the first three decide whether an answer can outlive a change.

@@ -5,16 +5,27 @@ No operation has to declare anything, and a new field of files counts as a chang
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from pyalluxio.journal.entries import Entry, LeaseEntry, PathPropertiesEntry, RemovePathPropertiesEntry
+from pyalluxio.errors import Internal
+from pyalluxio.journal.entries import (
+    Entry,
+    ForgetEntry,
+    LeaseEntry,
+    PathPropertiesEntry,
+    PublicationEntry,
+    RemovePathPropertiesEntry,
+    UpdateInodeEntry,
+)
 from pyalluxio.master.ops import object_attributes
-from pyalluxio.master.state import intents
+from pyalluxio.master.ops.intents import decode, unfinished
+from pyalluxio.master.state import intents, loaded
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import path_of
-from pyalluxio.master.state.tx import INODES, MOUNTS, ReadTx, WriteTx
+from pyalluxio.master.state.tx import INODES, MOUNTS, PUBLICATIONS, ReadTx, WriteTx
+from pyalluxio.path import ROOT
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
 OF_PROPERTIES = (PathPropertiesEntry, RemovePathPropertiesEntry)
@@ -39,6 +50,47 @@ def changed_paths(
         ):
             changed[entry.path] = True
     return changed
+
+
+def touched_paths(
+    committed: ReadTx, batch: WriteTx, entries: Sequence[Entry], changed: Mapping[str, bool]
+) -> dict[str, bool]:
+    """Return the paths that close open trees: all that a batch changes or creates, except by loading and forgetting.
+
+    An intent and a publication are journaled before a storage is changed, so that happens only in closed trees.
+
+    changed  the result of `changed_paths`
+    """
+    touched = dict(changed)
+    for entry in entries:
+        if type(entry) is ForgetEntry and (old := committed.get(INODES, entry.id)) is not None:
+            touched.pop(path_of(committed, old), None)
+    for inode_id in batch.changed_inodes():
+        old, new = committed.get(INODES, inode_id), batch.get(INODES, inode_id)
+        if new is None or (old is None and loaded.repeats_storage(batch, inode_id)):
+            continue
+        if old is None or (old.parent_id, old.name) != (new.parent_id, new.name):
+            touched.setdefault(path_of(batch, new), False)
+    for entry in entries:
+        if type(entry) is PublicationEntry:
+            touched.setdefault(entry.path, False)
+        elif type(entry) is UpdateInodeEntry and entry.xattr and entry.creation_time_ms is not None:
+            begun = (value for name, value in entry.xattr.items() if name.startswith(intents.PREFIX))
+            touched |= {path: True for value in begun for path in _paths_of_intent(value)}
+    return touched
+
+
+def unsettled_paths(tx: ReadTx) -> list[str]:
+    """Return the paths at which a storage may be changed without a further entry."""
+    begun = [path for *_, value in unfinished(tx) for path in _paths_of_intent(value)]
+    return begun + [entry.path for _, entry in tx.scan(PUBLICATIONS)]
+
+
+def _paths_of_intent(value: bytes) -> Sequence[str]:
+    try:
+        return decode(value).paths
+    except Internal:
+        return (ROOT,)
 
 
 def _differs(old: Inode, new: Inode | None) -> bool:

@@ -10,6 +10,8 @@ Rule 3: a holder that does not acknowledge a recall ends when its lease has run 
 Rule 4: every renewal carries all unacknowledged recalls, and ends at most LEASE_S after the oldest of them. So a worker
         whose replies get lost delays a change no longer than a dead one.
 Rule 5: a new leader assumes that each journaled holder has just renewed its lease, and has every status of its trees.
+Rule 6: a tree is opened only if nothing at, above or below it has changed since its survey began. Any such change
+        closes it, by a recall. A new leader assumes that all journaled trees are open.
 
 Two shortcuts spare writers most recalls. A Bloom filter knows the paths that were never handed out, such as new files.
 And a recalled scope is *vacant* until a status in it is handed out again, which waits until changes have paused.
@@ -25,7 +27,7 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from pyalluxio import path as paths
-from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, Renewal, scopes_of, upwards
+from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, OPEN, Renewal, scopes_of, upwards
 
 GRACE_S = 1.0  # for the acknowledgement of an idle holder, whose lease has run out already
 SILENT_S = 3 * IDLE_WAIT_S
@@ -99,6 +101,9 @@ class Ledger:
         for tree in self._inherited:
             for above in upwards(tree):
                 self._handed_out.add(above)
+        self.surveyed: set[str] = set()
+        # The trees that holders may have open, each with its recall once it is being closed.
+        self._open: dict[str, Recall | None] = dict.fromkeys(self.holders_of)
         self._changing: set[str] = set()
         self._vacant: OrderedDict[str, Recall] = OrderedDict()
         self._recall_counts: dict[str, int] = {}  # by folder
@@ -174,6 +179,38 @@ class Ledger:
         """Return the holders of the trees at, above or below a path."""
         below = [tree for tree in self.holders_of if paths.is_below(tree, path)] if is_folder else []
         return {holder for tree in upwards(path) + below for holder in self.holders_of.get(tree, ())} - self.ended
+
+    # --- open trees ------------------------------------------------------------------------------------------------
+
+    @property
+    def may_have_open(self) -> bool:
+        """Whether `close` has anything to do."""
+        return bool(self.surveyed or self._open)
+
+    def begin_survey(self, top: str) -> None:
+        """Watch a tree for changes. No batch may be between `close` and its commit."""
+        self.surveyed.add(top)
+        self._open = {tree: recall for tree, recall in self._open.items() if recall is None or recall.waiting}
+
+    def open(self, holder: int, top: str) -> bool:
+        """Return whether a holder may get the result of a survey; if so, the tree counts as open from now on."""
+        if may_open := top in self.surveyed and self.covers(holder, top):
+            self._open[top] = None
+        return may_open
+
+    def close(self, path: str, now_s: float, *, is_folder: bool) -> list[Recall]:
+        """Close the trees around a path; return what a change or a creation of it has to wait for."""
+        tops, recalls = upwards(path), []
+        if is_folder:
+            tops += sorted(top for top in self._open.keys() | self.surveyed if paths.is_below(top, path))
+        self.surveyed.difference_update(tops)
+        for top in tops:
+            if top in self._open:
+                recall = self._open.pop(top) or self._send(top + OPEN, self.holders_at(top, is_folder=True), now_s)
+                if recall.waiting:
+                    self._open[top] = recall
+                    recalls.append(recall)
+        return recalls
 
     # --- changes ---------------------------------------------------------------------------------------------------
 

@@ -91,6 +91,9 @@ class PathOwners:
             self._by_slot[slot] = self._of_paths.owner(slot)
         return self._by_slot[slot]
 
+    def of_block(self, block: int) -> int:
+        return self._of_blocks.owner(block)
+
     def container_for(self, path: str, draw: Callable[[], int | None]) -> int | None:
         """Return an unused container for a file; None if `draw`, which returns the next new one, has none."""
         if len(self._members) < 2 or not (owner := self.of(path)):

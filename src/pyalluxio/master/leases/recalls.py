@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from msgspec import Struct
 
@@ -17,7 +17,7 @@ from pyalluxio import path as paths
 from pyalluxio.errors import NotLeader
 from pyalluxio.journal.entries import LeaseEntry
 from pyalluxio.master.commit.batch import Batch
-from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths
+from pyalluxio.master.leases.changes import OF_PROPERTIES, changed_paths, touched_paths
 from pyalluxio.master.leases.ledger import Ledger, Recall
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, LEASES, NEXT_SEQUENCE, Store
@@ -33,6 +33,7 @@ class LeaseCounts(Struct):
     statuses: int = 0
     recalls: int = 0
     expiries: int = 0
+    adoptions: int = 0
 
 
 class Recalls:
@@ -99,12 +100,22 @@ class Recalls:
             if inode is not None and (inode.is_directory or inode.completed)
         )
 
+    def closing(self, named: Iterable[str]) -> asyncio.Future[None] | None:
+        """Close the open trees around the paths that a user is about to change."""
+        return self._wait_for(self._close(dict.fromkeys(named, False))) if self.ledger.may_have_open else None
+
+    def _close(self, touched: Mapping[str, bool]) -> list[Recall]:
+        close, now_s = self.ledger.close, self._now_s()
+        return [recall for path, is_folder in touched.items() for recall in close(path, now_s, is_folder=is_folder)]
+
     def before_proposal(self, batch: Batch) -> asyncio.Future[None] | None:
-        if not self.ledger.trees:
+        ledger = self.ledger
+        if not (ledger.trees or ledger.surveyed):
             return None
         with self._store.read() as tx:
-            changed = changed_paths(tx, batch.tx, batch.entries, self.ledger.holders)
-        return self._wait_for(self.ledger.begin_change(changed, self._now_s()))
+            changed = changed_paths(tx, batch.tx, batch.entries, ledger.holders)
+            closed = self._close(touched_paths(tx, batch.tx, batch.entries, changed)) if ledger.may_have_open else []
+        return self._wait_for([*closed, *ledger.begin_change(changed, self._now_s())])
 
     def complete(self, batch: Batch) -> None:
         """Journal the ends of holders, so that no later leader trusts their tables."""
@@ -122,10 +133,20 @@ class Recalls:
 
     def send(self, path: str) -> None:
         """Recall a tree for a reason that is not journaled, without waiting."""
-        self._wake_holders([self.ledger.recall(path, self._now_s(), is_folder=True)])
+        self._wake_holders([*self._close({path: True}), self.ledger.recall(path, self._now_s(), is_folder=True)])
+
+    def close(self, top: str) -> None:
+        """Close the open trees at and above a path, without waiting."""
+        self._wake_holders(self._close({top: False}))
+
+    async def withdraw(self, top: str) -> None:
+        """Like `recall`, but also close the open trees there."""
+        closed = self._close({top: True})
+        if (wait := self._wait_for([*closed, self.ledger.recall(top, self._now_s(), is_folder=True)])) is not None:
+            await wait
 
     async def recall(self, *tops: str) -> None:
-        """Return when no worker answers for some trees, after LEASE_S at the latest. Raises NotLeader."""
+        """Return when no worker has a status in some trees, after LEASE_S at the latest. Raises NotLeader."""
         if (wait := self._wait_for(self.ledger.recall(top, self._now_s(), is_folder=True) for top in tops)) is not None:
             await wait
 

@@ -28,15 +28,17 @@ from pyalluxio.master.leases.ledger import PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.statuses import is_leasable
+from pyalluxio.master.leases.surveys import Survey, Surveys
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.sync_times import Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
+from pyalluxio.master.namespace.sync.ufs_sync import Metadata
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
-from pyalluxio.wire.leases import PATH_BYTES_MAX, REPORTED_MAX, upwards
+from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, REPORTED_MAX, may_be_fetched, upwards
 
 log = logging.getLogger(__name__)
 
@@ -49,6 +51,7 @@ COLLECT_S = 0.5  # changes wait for others, unless a load ends
 UPKEEP_S = 1.0
 # A tree may be far larger than what is read of it, so misses pay for its walk.
 PATHS_PER_MISS = 1000
+PATHS_PER_COLD_READ = 25  # of a survey
 WALKS_MAX = 256
 PAUSE_PER_PATH_S = 0.002  # before the same tree is walked again
 LEASES_PER_COMMIT = 256
@@ -80,14 +83,18 @@ class _Walk(Struct):
     credit: int
     offered_count: int = 0
     repeat_s: float = 0.0
+    survey: Survey | None = None
 
 
 class Supply:
     """`reset` it at each change of leadership, and `run` it while this master serves."""
 
-    def __init__(self, master: FileSystemMaster, registry: WorkerRegistry, recalls: Recalls, is_enabled: bool) -> None:
+    def __init__(
+        self, master: FileSystemMaster, metadata: Metadata, registry: WorkerRegistry, recalls: Recalls, is_enabled: bool
+    ) -> None:
         self.is_enabled = is_enabled
         self._master = master
+        self._metadata = metadata
         self._registry = registry
         self._recalls = recalls
         self._now_s = master.clock.monotonic_s
@@ -99,6 +106,7 @@ class Supply:
         self.outboxes: dict[int, Outbox] = {}  # by the id of the worker
         self.owners = PathOwners()
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
+        self.surveys = Surveys(self._master, self._metadata, self._recalls)
         self._read_folders = PathFilter(1 << 23)
         self._walks: OrderedDict[str, _Walk] = OrderedDict()
         self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
@@ -135,6 +143,17 @@ class Supply:
     def missed(self, worker_id: int, path: str) -> None:
         self._missed.append((worker_id, path))
         self.resume()
+
+    def read_cold(self, path: str) -> None:
+        """Note that the leader has answered for a small file that a worker could have fetched by itself."""
+        if self.is_enabled and self.outboxes and may_be_fetched(path):
+            under_way = [walk for top in upwards(path) if (walk := self._walks.get(top)) and walk.stack and walk.survey]
+            for walk in under_way:
+                walk.credit += PATHS_PER_COLD_READ
+            if not under_way:
+                self.surveys.count(path, self._now_s())
+            if under_way or self.surveys.due:
+                self.resume()
 
     def inodes_changed(self, inode_ids: Collection[int]) -> None:
         if inode_ids and self.demand.trees and self._has_room():
@@ -217,6 +236,7 @@ class Supply:
                     self._are_changes_due = False
                     await self._follow_changes()
                 await self._count_misses()
+                await self._begin_surveys()
                 await self._walk()
                 await self._journal_leases()
             except AlluxioError as error:
@@ -250,8 +270,8 @@ class Supply:
 
     async def _follow_changes(self) -> None:
         changed, self._changed = self._changed, {}
-        loads, self._loaded = {*self._loading, *self._loaded}, []
         ledger = self._recalls.ledger
+        loads, self._loaded = {*self._loading, *self._loaded, *ledger.surveyed}, []
         while changed:
             budget = StepBudget(2 * STEP_PATHS)
             with self._master.view() as context:
@@ -315,11 +335,31 @@ class Supply:
     def _begin_walk(self, top: str, now_s: float, credit: int) -> None:
         last = self._walks.get(top)
         if last is None or (not last.stack and now_s >= last.repeat_s):
-            self._walks[top] = _Walk([(top, "")], credit)
-            self._walks.move_to_end(top)
-            self._offer_to_owner(top)
-            if len(self._walks) > WALKS_MAX:
-                self._walks.popitem(last=False)
+            self._add_walk(top, _Walk([(top, "")], credit))
+
+    def _add_walk(self, top: str, walk: _Walk) -> None:
+        self._walks[top] = walk
+        self._walks.move_to_end(top)
+        self._offer_to_owner(top)
+        if len(self._walks) > WALKS_MAX:
+            self._walks.popitem(last=False)
+
+    async def _begin_surveys(self) -> None:
+        """A survey is a walk, so each worker has the statuses of its cached files before it fetches any other."""
+        while self.surveys.due:
+            top, _ = self.surveys.due.popitem()
+            last = self._walks.get(top)
+            if (last is None or self._now_s() >= last.repeat_s) and (survey := await self.surveys.begin(top)):
+                self.demand.want(top, self._now_s())
+                self._add_walk(top, _Walk([(top, "")], MISSES_MIN * PATHS_PER_MISS, survey=survey))
+
+    def _follow_survey(self, walk: _Walk, survey: Survey) -> None:
+        if survey.has_failed or self.surveys.valid(survey.status.path.removesuffix(OPEN)) is not survey:
+            walk.stack.clear()
+        elif not walk.stack:
+            survey.is_complete = True
+            for worker_id in self.outboxes:
+                self.offer(worker_id, survey.status.path)
 
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
@@ -336,6 +376,8 @@ class Supply:
                 self.resume()
                 await asyncio.sleep(0)
             walk.repeat_s = self._now_s() + walk.offered_count * PAUSE_PER_PATH_S
+            if walk.survey is not None:
+                self._follow_survey(walk, walk.survey)
 
     def _step(self, context: ReadContext, walk: _Walk, count: int) -> None:
         """Visit up to `count` paths of the walk's deepest folder, and stop at a subfolder."""
@@ -350,9 +392,10 @@ class Supply:
             if not inode.is_directory and is_leasable(context, path, inode):
                 walk.offered_count += 1
                 self._offer_to_owner(path)
-            if inode.is_directory or number == count:
+            is_entered = (walk.survey is None or walk.survey.visit(path, inode)) and inode.is_directory
+            if is_entered or number == count:
                 walk.stack.append((folder, name + "\0"))
-                if inode.is_directory:
+                if is_entered:
                     walk.stack.append((path, ""))
                 return
 

@@ -139,6 +139,8 @@ class FileSystemMaster:
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree
+        self.closing: Callable[[Sequence[str]], asyncio.Future[None] | None] = lambda paths: None  # see `Recalls`
+        self.note_cold_read: Callable[[str], None] = lambda path: None  # a Python client opens an uncached file
         self.choose_container: ChooseContainer | None = None
         self.bring_back: Callable[..., Awaitable[None]]  # `Metadata.bring_back`, which sets it
         self.reverted_count = 0  # LOST files that this process has reverted to their stored versions
@@ -306,6 +308,8 @@ class FileSystemMaster:
     ) -> T:
         """Run an operation and return its result once it is committed; `paths` are those that it changes."""
         self.check_serving()
+        if user is not None and (closing := self.closing(paths)) is not None:
+            await closing
         return await self.pipeline.submit(lambda batch: operation(self.context_of(batch, user)), paths, own_lock)
 
     async def write_planned(self, planned: Planned, begun: Begun | None = None) -> Any:
@@ -643,6 +647,8 @@ class FileSystemMaster:
             yield begun[1]
             return
         async with self.locks.hold(paths, LOCK_TIMEOUT_S) as lock:
+            if (closing := self.closing(paths)) is not None:
+                await closing
             await self.pipeline.submit(lambda batch: None)
             yield lock
 

@@ -75,6 +75,7 @@ class LoadOptions(Struct, frozen=True):
 
     keeps_permissions  a comparison does not change the owner, group and mode of existing paths
     file_id            for the only file that is loaded, if its id was reserved
+    is_opened          that file's access time is now
     """
 
     block_size_bytes: int
@@ -82,6 +83,7 @@ class LoadOptions(Struct, frozen=True):
     ttl_action: TtlAction = TtlAction.FREE
     keeps_permissions: bool = False
     file_id: int | None = None
+    is_opened: bool = False
 
 
 class Missing(Struct, frozen=True):
@@ -387,7 +389,7 @@ def _add_file(
             persist_job_id=NO_PERSIST_JOB,
             temp_ufs_path="",
             ttl_action=options.ttl_action,
-            last_access_time_ms=modified,
+            last_access_time_ms=max(modified, context.now_ms) if options.is_opened else modified,
             blocks=blocks,
             acl=acls.to_entry(acl),
             medium_type=parent.medium_types if parent.pinned else (),

@@ -21,6 +21,7 @@ OUTDATED = b"outdated"
 TAGS_CHANGED = b"tags changed"  # while the file was being persisted, perhaps with its earlier tags
 # HEAD reports whole seconds, so a time that is this recent may also be that of the next version.
 _SETTLED_MS = 2000
+_NEVER_MS = 1 << 62
 
 
 def state_of(inode: Inode) -> bytes:
@@ -45,12 +46,15 @@ def are_only_here(inode: Inode) -> bool:
 
 def are_outdated_by(inode: Inode, modified_ms: int | None) -> bool:
     """Return whether an object with this time and the same content may have other attributes by now."""
+    return modified_ms is not None and not inode.is_directory and modified_ms > current_upto_ms(inode)
+
+
+def current_upto_ms(inode: Inode) -> int:
+    """Return the latest time that a file's object may have for its attributes to be the known ones."""
     state = state_of(inode)
-    if not state or modified_ms is None or inode.is_directory:
-        return False
     if state == WRITTEN:
-        return modified_ms > inode.last_modified_ms
-    return state.isdigit() and len(state) < 20 and modified_ms > int(state)
+        return inode.last_modified_ms
+    return min(int(state), _NEVER_MS) if state.isdigit() and len(state) < 20 else _NEVER_MS
 
 
 def as_of(modified_ms: int | None, now_ms: int) -> bytes:

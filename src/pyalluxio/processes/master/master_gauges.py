@@ -202,6 +202,7 @@ def own_counters(master: Master) -> dict[str, float]:
         "Master.AsyncPersistFileCount": master.persistence.persisted_count,
         "Master.AsyncPersistSuccess": master.persistence.persisted_count,
         "Master.FilesPersisted": master.persistence.persisted_count,
+        "Master.AdoptedObjects": master.recalls.counts.adoptions,
         "Master.LeaseExpiries": master.recalls.counts.expiries,
         "Master.LeaseRecalls": master.recalls.counts.recalls,
         "Master.LeasedStatuses": master.recalls.counts.statuses,

@@ -128,6 +128,9 @@ class ObjectUfs(Ufs):
         found = await self._file(self._root, self._objects.examine)
         return None if found is None else _file_status(found, await self._objects.permissions())
 
+    async def object_at(self, path: str) -> Stored | None:
+        return await self._file(key_of(path))
+
     async def has_file(self, path: str) -> bool:
         return await self._file(key_of(path)) is not None
 

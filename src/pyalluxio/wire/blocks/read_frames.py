@@ -31,17 +31,17 @@ from typing import Final
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES, Bytes, crc32c
 
 # Neither a frame of a direct call nor HTTP/2 or TLS begins like this. The digit is the version.
-PREFACE: Final = b"\xff\xff\xff\xffrd1\n"
+PREFACE: Final = b"\xff\xff\xff\xffrd2\n"
 
 # kind, flags, length of the id, length of the subject, block id or stamp, offset, length
-REQUEST: Final = struct.Struct("<BBHIqqq")
+REQUEST: Final = struct.Struct("<BHHIqqq")
 GREETING, BLOCK, PATH, STOP = range(4)
 SUBJECT_BYTES_MAX: Final = 64 << 10
 
 # The flags of BLOCK.
 CACHED_ONLY: Final = 1  # answer MISS, and neither fetch nor count anything, unless all of the range is cached here
 CHECKED: Final = 2  # the last attempt has failed: verify the bytes before they are sent, and mend them
-# The flags of PATH, which never fetches.
+# The flags of PATH.
 OPENS: Final = 1  # the caller opens the file; otherwise it only looks at it
 ONLY_WHOLE: Final = 2  # send the range only if it is the whole file
 WITH_STATUS: Final = 4  # even if the range is sent
@@ -49,6 +49,9 @@ WITH_ATTRIBUTES: Final = 8  # answer MISS unless the status has the attributes o
 NO_CACHE: Final = 16  # the read type
 KEEPS_ACCESS_TIME: Final = 32
 FOLDERS: Final = 64  # answer for a folder, too; its times and its number of children may be a moment old
+CHECKS: Final = 128  # have the bucket confirm a status that has reached its maximum age
+FETCHES: Final = 256  # fetch a small file in an open tree; with ONLY_WHOLE it is sent whatever the length says
+IS_AHEAD: Final = 512  # no reader waits for the answer
 
 DATA_BYTES_MAX: Final = 1 << 20
 TEXT_BYTES_MAX: Final = 16 << 20
@@ -66,6 +69,10 @@ MISS: Final = 0xFF  # to a PATH also for every doubt and refusal: the leader dec
 LAST: Final = 1
 HAS_RANGE: Final = 2  # of the first frame for a PATH: the range follows, even if it is empty
 HAS_REPLICAS: Final = 4  # of the same: other workers have that block, too, and the status is sent as for WITH_STATUS
+ASKS_STORAGE: Final = 8  # of an empty frame before that: the reply waits for a bucket, at most STORAGE_WAIT_S
+IS_FETCHED: Final = 16  # of the frame after it: the file was not cached
+
+STORAGE_WAIT_S: Final = 3.0
 
 _UNUSED: Final = (0,) * _SUMS_MAX
 

@@ -13,31 +13,44 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
+from pyalluxio.wire.gen import first_read_pb2 as pyalluxio_dot_wire_dot_gen_dot_first__read__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1epyalluxio/wire/gen/lease.proto\x12\x0fpyalluxio.lease\"\x8b\x01\n\x0cRenewRequest\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\r\n\x05waitS\x18\x04 \x01(\x01\x12\x11\n\tisLeaving\x18\x05 \x01(\x08\x12%\n\x05reads\x18\x06 \x01(\x0b\x32\x16.pyalluxio.lease.Reads\"\x99\x01\n\x05Reads\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x0f\n\x07\x65xpired\x18\x03 \x03(\t\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x0e\n\x06opened\x18\x05 \x03(\t\x12*\n\tquestions\x18\x06 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x13\n\x0bisLeaseOver\x18\x07 \x01(\x08\"\x10\n\x0eReportResponse\"\x88\x02\n\rRenewResponse\x12)\n\x07renewal\x18\x01 \x01(\x0b\x32\x18.pyalluxio.lease.Renewal\x12)\n\x08statuses\x18\x02 \x03(\x0b\x32\x17.pyalluxio.lease.Status\x12*\n\x08listings\x18\x03 \x03(\x0b\x32\x18.pyalluxio.lease.Listing\x12(\n\x07permits\x18\x04 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x10\n\x08grantKey\x18\x05 \x01(\x0c\x12\x16\n\x0egrantExpiresMs\x18\x06 \x01(\x03\x12\x0e\n\x06serial\x18\x07 \x01(\x03\x12\x11\n\tclusterId\x18\x08 \x01(\t\"\x9c\x01\n\x07Renewal\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\x10\n\x08recalled\x18\x04 \x03(\t\x12\x0f\n\x07lease_s\x18\x05 \x01(\x01\x12\x10\n\x08settings\x18\x06 \x01(\x03\x12\x16\n\x0e\x66irst_sequence\x18\x07 \x01(\x03\x12\x10\n\x08sequence\x18\x08 \x01(\x03\"\x8c\x01\n\x06Status\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04info\x18\x02 \x01(\x0c\x12\x0e\n\x06\x66reshS\x18\x03 \x01(\x01\x12\x0c\n\x04\x61geS\x18\x04 \x01(\x01\x12\x12\n\naccessDueS\x18\x05 \x01(\x01\x12\x0c\n\x04\x61\x63ls\x18\x06 \x01(\x0c\x12\r\n\x05grant\x18\x07 \x01(\x0c\x12\x17\n\x0flacksAttributes\x18\x08 \x01(\x08\"l\n\x07Listing\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\x0c\n\x04upto\x18\x03 \x01(\t\x12\x13\n\x0bisRecursive\x18\x04 \x01(\x08\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x06 \x01(\x01\"4\n\x06Permit\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04\x61\x63ls\x18\x02 \x01(\x0c\x12\x0e\n\x06untilS\x18\x03 \x01(\x01\x32\xa3\x01\n\x0cLeaseService\x12K\n\nRenewLease\x12\x1d.pyalluxio.lease.RenewRequest\x1a\x1e.pyalluxio.lease.RenewResponse\x12\x46\n\x0bReportReads\x12\x16.pyalluxio.lease.Reads\x1a\x1f.pyalluxio.lease.ReportResponse')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1epyalluxio/wire/gen/lease.proto\x12\x0fpyalluxio.lease\x1a#pyalluxio/wire/gen/first_read.proto\"\x8b\x01\n\x0cRenewRequest\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\r\n\x05waitS\x18\x04 \x01(\x01\x12\x11\n\tisLeaving\x18\x05 \x01(\x08\x12%\n\x05reads\x18\x06 \x01(\x0b\x32\x16.pyalluxio.lease.Reads\"\xea\x01\n\x05Reads\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x0f\n\x07\x65xpired\x18\x03 \x03(\t\x12\x0c\n\x04used\x18\x04 \x03(\t\x12\x0e\n\x06opened\x18\x05 \x03(\t\x12*\n\tquestions\x18\x06 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x13\n\x0bisLeaseOver\x18\x07 \x01(\x08\x12\'\n\x07\x63hecked\x18\x08 \x03(\x0b\x32\x16.pyalluxio.lease.Check\x12\x12\n\nleadership\x18\t \x01(\x03\x12\x12\n\ncheckCount\x18\n \x01(\x03\"8\n\x05\x43heck\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0e\n\x06\x61skedS\x18\x02 \x01(\x01\x12\x11\n\thasWaited\x18\x03 \x01(\x08\"\x10\n\x0eReportResponse\"Q\n\x0c\x41\x64optRequest\x12\x10\n\x08workerId\x18\x01 \x01(\x03\x12/\n\x07objects\x18\x02 \x03(\x0b\x32\x1e.pyalluxio.lease.FetchedObject\"\xa9\x01\n\rFetchedObject\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0f\n\x07mountId\x18\x02 \x01(\x03\x12\x12\n\nleadership\x18\x03 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x04 \x01(\x01\x12.\n\x05\x66ound\x18\x05 \x01(\x0b\x32\x1f.pyalluxio.block.LookUpResponse\x12\x10\n\x08isOpened\x18\x06 \x01(\x08\x12\x13\n\x0bwantsStatus\x18\x07 \x01(\x08\"=\n\rAdoptResponse\x12,\n\tadoptions\x18\x01 \x03(\x0b\x32\x19.pyalluxio.lease.Adoption\"}\n\x08\x41\x64option\x12\x0f\n\x07\x62lockId\x18\x01 \x01(\x03\x12\x10\n\x08isWanted\x18\x02 \x01(\x08\x12\x0e\n\x06isBusy\x18\x03 \x01(\x08\x12\'\n\x06status\x18\x04 \x01(\x0b\x32\x17.pyalluxio.lease.Status\x12\x15\n\rhasOtherOwner\x18\x05 \x01(\x08\"\x96\x02\n\rRenewResponse\x12)\n\x07renewal\x18\x01 \x01(\x0b\x32\x18.pyalluxio.lease.Renewal\x12)\n\x08statuses\x18\x02 \x03(\x0b\x32\x17.pyalluxio.lease.Status\x12*\n\x08listings\x18\x03 \x03(\x0b\x32\x18.pyalluxio.lease.Listing\x12(\n\x07permits\x18\x04 \x03(\x0b\x32\x17.pyalluxio.lease.Permit\x12\x10\n\x08grantKey\x18\x05 \x01(\x0c\x12\x16\n\x0egrantExpiresMs\x18\x06 \x01(\x03\x12\x0e\n\x06serial\x18\x07 \x01(\x03\x12\x11\n\tclusterId\x18\x08 \x01(\t\x12\x0c\n\x04nowS\x18\t \x01(\x01\"\x9c\x01\n\x07Renewal\x12\x0e\n\x06holder\x18\x01 \x01(\x03\x12\x12\n\nleadership\x18\x02 \x01(\x03\x12\x0e\n\x06number\x18\x03 \x01(\x03\x12\x10\n\x08recalled\x18\x04 \x03(\t\x12\x0f\n\x07lease_s\x18\x05 \x01(\x01\x12\x10\n\x08settings\x18\x06 \x01(\x03\x12\x16\n\x0e\x66irst_sequence\x18\x07 \x01(\x03\x12\x10\n\x08sequence\x18\x08 \x01(\x03\"\xc9\x01\n\x06Status\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0c\n\x04info\x18\x02 \x01(\x0c\x12\x0e\n\x06\x66reshS\x18\x03 \x01(\x01\x12\x0c\n\x04\x61geS\x18\x04 \x01(\x01\x12\x12\n\naccessDueS\x18\x05 \x01(\x01\x12\x0c\n\x04\x61\x63ls\x18\x06 \x01(\x0c\x12\r\n\x05grant\x18\x07 \x01(\x0c\x12\x17\n\x0flacksAttributes\x18\x08 \x01(\x08\x12\x12\n\nsameUptoMs\x18\t \x01(\x03\x12\'\n\x04tree\x18\n \x01(\x0b\x32\x19.pyalluxio.lease.OpenTree\"e\n\x08OpenTree\x12\x0f\n\x07mountId\x18\x01 \x01(\x03\x12\x0f\n\x07ufsPath\x18\x02 \x01(\t\x12\x12\n\nexceptions\x18\x03 \x03(\t\x12\x11\n\tlengthMax\x18\x04 \x01(\x03\x12\x10\n\x08settledS\x18\x05 \x01(\x01\"l\n\x07Listing\x12\x0e\n\x06\x66older\x18\x01 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\x12\x0c\n\x04upto\x18\x03 \x01(\t\x12\x13\n\x0bisRecursive\x18\x04 \x01(\x08\x12\x0f\n\x07mountId\x18\x05 \x01(\x03\x12\x0e\n\x06\x61skedS\x18\x06 \x01(\x01\"4\n\x06Permit\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x0c\n\x04\x61\x63ls\x18\x02 \x01(\x0c\x12\x0e\n\x06untilS\x18\x03 \x01(\x01\x32\xf2\x01\n\x0cLeaseService\x12K\n\nRenewLease\x12\x1d.pyalluxio.lease.RenewRequest\x1a\x1e.pyalluxio.lease.RenewResponse\x12\x46\n\x0bReportReads\x12\x16.pyalluxio.lease.Reads\x1a\x1f.pyalluxio.lease.ReportResponse\x12M\n\x0c\x41\x64optObjects\x12\x1d.pyalluxio.lease.AdoptRequest\x1a\x1e.pyalluxio.lease.AdoptResponse')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'pyalluxio.wire.gen.lease_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_RENEWREQUEST']._serialized_start=52
-  _globals['_RENEWREQUEST']._serialized_end=191
-  _globals['_READS']._serialized_start=194
-  _globals['_READS']._serialized_end=347
-  _globals['_REPORTRESPONSE']._serialized_start=349
-  _globals['_REPORTRESPONSE']._serialized_end=365
-  _globals['_RENEWRESPONSE']._serialized_start=368
-  _globals['_RENEWRESPONSE']._serialized_end=632
-  _globals['_RENEWAL']._serialized_start=635
-  _globals['_RENEWAL']._serialized_end=791
-  _globals['_STATUS']._serialized_start=794
-  _globals['_STATUS']._serialized_end=934
-  _globals['_LISTING']._serialized_start=936
-  _globals['_LISTING']._serialized_end=1044
-  _globals['_PERMIT']._serialized_start=1046
-  _globals['_PERMIT']._serialized_end=1098
-  _globals['_LEASESERVICE']._serialized_start=1101
-  _globals['_LEASESERVICE']._serialized_end=1264
+  _globals['_RENEWREQUEST']._serialized_start=89
+  _globals['_RENEWREQUEST']._serialized_end=228
+  _globals['_READS']._serialized_start=231
+  _globals['_READS']._serialized_end=465
+  _globals['_CHECK']._serialized_start=467
+  _globals['_CHECK']._serialized_end=523
+  _globals['_REPORTRESPONSE']._serialized_start=525
+  _globals['_REPORTRESPONSE']._serialized_end=541
+  _globals['_ADOPTREQUEST']._serialized_start=543
+  _globals['_ADOPTREQUEST']._serialized_end=624
+  _globals['_FETCHEDOBJECT']._serialized_start=627
+  _globals['_FETCHEDOBJECT']._serialized_end=796
+  _globals['_ADOPTRESPONSE']._serialized_start=798
+  _globals['_ADOPTRESPONSE']._serialized_end=859
+  _globals['_ADOPTION']._serialized_start=861
+  _globals['_ADOPTION']._serialized_end=986
+  _globals['_RENEWRESPONSE']._serialized_start=989
+  _globals['_RENEWRESPONSE']._serialized_end=1267
+  _globals['_RENEWAL']._serialized_start=1270
+  _globals['_RENEWAL']._serialized_end=1426
+  _globals['_STATUS']._serialized_start=1429
+  _globals['_STATUS']._serialized_end=1630
+  _globals['_OPENTREE']._serialized_start=1632
+  _globals['_OPENTREE']._serialized_end=1733
+  _globals['_LISTING']._serialized_start=1735
+  _globals['_LISTING']._serialized_end=1843
+  _globals['_PERMIT']._serialized_start=1845
+  _globals['_PERMIT']._serialized_end=1897
+  _globals['_LEASESERVICE']._serialized_start=1900
+  _globals['_LEASESERVICE']._serialized_end=2142
 # @@protoc_insertion_point(module_scope)

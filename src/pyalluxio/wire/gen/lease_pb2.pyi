@@ -1,3 +1,4 @@
+from pyalluxio.wire.gen import first_read_pb2 as _first_read_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -23,7 +24,7 @@ class RenewRequest(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., waitS: _Optional[float] = ..., isLeaving: _Optional[bool] = ..., reads: _Optional[_Union[Reads, _Mapping]] = ...) -> None: ...
 
 class Reads(_message.Message):
-    __slots__ = ("workerId", "missed", "expired", "used", "opened", "questions", "isLeaseOver")
+    __slots__ = ("workerId", "missed", "expired", "used", "opened", "questions", "isLeaseOver", "checked", "leadership", "checkCount")
     WORKERID_FIELD_NUMBER: _ClassVar[int]
     MISSED_FIELD_NUMBER: _ClassVar[int]
     EXPIRED_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +32,9 @@ class Reads(_message.Message):
     OPENED_FIELD_NUMBER: _ClassVar[int]
     QUESTIONS_FIELD_NUMBER: _ClassVar[int]
     ISLEASEOVER_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_FIELD_NUMBER: _ClassVar[int]
+    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
+    CHECKCOUNT_FIELD_NUMBER: _ClassVar[int]
     workerId: int
     missed: _containers.RepeatedScalarFieldContainer[str]
     expired: _containers.RepeatedScalarFieldContainer[str]
@@ -38,14 +42,73 @@ class Reads(_message.Message):
     opened: _containers.RepeatedScalarFieldContainer[str]
     questions: _containers.RepeatedCompositeFieldContainer[Permit]
     isLeaseOver: bool
-    def __init__(self, workerId: _Optional[int] = ..., missed: _Optional[_Iterable[str]] = ..., expired: _Optional[_Iterable[str]] = ..., used: _Optional[_Iterable[str]] = ..., opened: _Optional[_Iterable[str]] = ..., questions: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., isLeaseOver: _Optional[bool] = ...) -> None: ...
+    checked: _containers.RepeatedCompositeFieldContainer[Check]
+    leadership: int
+    checkCount: int
+    def __init__(self, workerId: _Optional[int] = ..., missed: _Optional[_Iterable[str]] = ..., expired: _Optional[_Iterable[str]] = ..., used: _Optional[_Iterable[str]] = ..., opened: _Optional[_Iterable[str]] = ..., questions: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., isLeaseOver: _Optional[bool] = ..., checked: _Optional[_Iterable[_Union[Check, _Mapping]]] = ..., leadership: _Optional[int] = ..., checkCount: _Optional[int] = ...) -> None: ...
+
+class Check(_message.Message):
+    __slots__ = ("path", "askedS", "hasWaited")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    ASKEDS_FIELD_NUMBER: _ClassVar[int]
+    HASWAITED_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    askedS: float
+    hasWaited: bool
+    def __init__(self, path: _Optional[str] = ..., askedS: _Optional[float] = ..., hasWaited: _Optional[bool] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class AdoptRequest(_message.Message):
+    __slots__ = ("workerId", "objects")
+    WORKERID_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    workerId: int
+    objects: _containers.RepeatedCompositeFieldContainer[FetchedObject]
+    def __init__(self, workerId: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[FetchedObject, _Mapping]]] = ...) -> None: ...
+
+class FetchedObject(_message.Message):
+    __slots__ = ("path", "mountId", "leadership", "askedS", "found", "isOpened", "wantsStatus")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    LEADERSHIP_FIELD_NUMBER: _ClassVar[int]
+    ASKEDS_FIELD_NUMBER: _ClassVar[int]
+    FOUND_FIELD_NUMBER: _ClassVar[int]
+    ISOPENED_FIELD_NUMBER: _ClassVar[int]
+    WANTSSTATUS_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    mountId: int
+    leadership: int
+    askedS: float
+    found: _first_read_pb2.LookUpResponse
+    isOpened: bool
+    wantsStatus: bool
+    def __init__(self, path: _Optional[str] = ..., mountId: _Optional[int] = ..., leadership: _Optional[int] = ..., askedS: _Optional[float] = ..., found: _Optional[_Union[_first_read_pb2.LookUpResponse, _Mapping]] = ..., isOpened: _Optional[bool] = ..., wantsStatus: _Optional[bool] = ...) -> None: ...
+
+class AdoptResponse(_message.Message):
+    __slots__ = ("adoptions",)
+    ADOPTIONS_FIELD_NUMBER: _ClassVar[int]
+    adoptions: _containers.RepeatedCompositeFieldContainer[Adoption]
+    def __init__(self, adoptions: _Optional[_Iterable[_Union[Adoption, _Mapping]]] = ...) -> None: ...
+
+class Adoption(_message.Message):
+    __slots__ = ("blockId", "isWanted", "isBusy", "status", "hasOtherOwner")
+    BLOCKID_FIELD_NUMBER: _ClassVar[int]
+    ISWANTED_FIELD_NUMBER: _ClassVar[int]
+    ISBUSY_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    HASOTHEROWNER_FIELD_NUMBER: _ClassVar[int]
+    blockId: int
+    isWanted: bool
+    isBusy: bool
+    status: Status
+    hasOtherOwner: bool
+    def __init__(self, blockId: _Optional[int] = ..., isWanted: _Optional[bool] = ..., isBusy: _Optional[bool] = ..., status: _Optional[_Union[Status, _Mapping]] = ..., hasOtherOwner: _Optional[bool] = ...) -> None: ...
+
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -54,6 +117,7 @@ class RenewResponse(_message.Message):
     GRANTEXPIRESMS_FIELD_NUMBER: _ClassVar[int]
     SERIAL_FIELD_NUMBER: _ClassVar[int]
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
+    NOWS_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
@@ -62,7 +126,8 @@ class RenewResponse(_message.Message):
     grantExpiresMs: int
     serial: int
     clusterId: str
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ...) -> None: ...
+    nowS: float
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence")
@@ -85,7 +150,7 @@ class Renewal(_message.Message):
     def __init__(self, holder: _Optional[int] = ..., leadership: _Optional[int] = ..., number: _Optional[int] = ..., recalled: _Optional[_Iterable[str]] = ..., lease_s: _Optional[float] = ..., settings: _Optional[int] = ..., first_sequence: _Optional[int] = ..., sequence: _Optional[int] = ...) -> None: ...
 
 class Status(_message.Message):
-    __slots__ = ("path", "info", "freshS", "ageS", "accessDueS", "acls", "grant", "lacksAttributes")
+    __slots__ = ("path", "info", "freshS", "ageS", "accessDueS", "acls", "grant", "lacksAttributes", "sameUptoMs", "tree")
     PATH_FIELD_NUMBER: _ClassVar[int]
     INFO_FIELD_NUMBER: _ClassVar[int]
     FRESHS_FIELD_NUMBER: _ClassVar[int]
@@ -94,6 +159,8 @@ class Status(_message.Message):
     ACLS_FIELD_NUMBER: _ClassVar[int]
     GRANT_FIELD_NUMBER: _ClassVar[int]
     LACKSATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    SAMEUPTOMS_FIELD_NUMBER: _ClassVar[int]
+    TREE_FIELD_NUMBER: _ClassVar[int]
     path: str
     info: bytes
     freshS: float
@@ -102,7 +169,23 @@ class Status(_message.Message):
     acls: bytes
     grant: bytes
     lacksAttributes: bool
-    def __init__(self, path: _Optional[str] = ..., info: _Optional[bytes] = ..., freshS: _Optional[float] = ..., ageS: _Optional[float] = ..., accessDueS: _Optional[float] = ..., acls: _Optional[bytes] = ..., grant: _Optional[bytes] = ..., lacksAttributes: _Optional[bool] = ...) -> None: ...
+    sameUptoMs: int
+    tree: OpenTree
+    def __init__(self, path: _Optional[str] = ..., info: _Optional[bytes] = ..., freshS: _Optional[float] = ..., ageS: _Optional[float] = ..., accessDueS: _Optional[float] = ..., acls: _Optional[bytes] = ..., grant: _Optional[bytes] = ..., lacksAttributes: _Optional[bool] = ..., sameUptoMs: _Optional[int] = ..., tree: _Optional[_Union[OpenTree, _Mapping]] = ...) -> None: ...
+
+class OpenTree(_message.Message):
+    __slots__ = ("mountId", "ufsPath", "exceptions", "lengthMax", "settledS")
+    MOUNTID_FIELD_NUMBER: _ClassVar[int]
+    UFSPATH_FIELD_NUMBER: _ClassVar[int]
+    EXCEPTIONS_FIELD_NUMBER: _ClassVar[int]
+    LENGTHMAX_FIELD_NUMBER: _ClassVar[int]
+    SETTLEDS_FIELD_NUMBER: _ClassVar[int]
+    mountId: int
+    ufsPath: str
+    exceptions: _containers.RepeatedScalarFieldContainer[str]
+    lengthMax: int
+    settledS: float
+    def __init__(self, mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., exceptions: _Optional[_Iterable[str]] = ..., lengthMax: _Optional[int] = ..., settledS: _Optional[float] = ...) -> None: ...
 
 class Listing(_message.Message):
     __slots__ = ("folder", "after", "upto", "isRecursive", "mountId", "askedS")

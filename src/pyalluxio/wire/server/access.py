@@ -97,7 +97,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.storage.FetchedObjectService": {NODE: "ReportAttributes"},
     "pyalluxio.storage.StorageLimitService": {NODE: "TakeAllowance"},
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
-    "pyalluxio.lease.LeaseService": {NODE: "RenewLease ReportReads"},
+    "pyalluxio.lease.LeaseService": {NODE: "AdoptObjects RenewLease ReportReads"},
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
     "pyalluxio.session.SessionService": {READER: "RenewSession OpenSession SetLock", WRITER: "EndSessions"},
     "pyalluxio.quota.QuotaService": {SUPERUSER: "SetQuota RemoveQuota ListQuotas"},

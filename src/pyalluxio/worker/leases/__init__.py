@@ -7,4 +7,5 @@
 | `table_writer` | main process | applies the leader's replies to that table |
 | `tenure` | main process | the rules: until when the table is valid. Pure |
 | `renewals` | main process | the calls to the leader |
+| `checks` | main process | has buckets confirm statuses that have reached their maximum age |
 """

@@ -13,7 +13,7 @@ import os
 import socket
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import lmdb
 from msgspec import msgpack
@@ -23,9 +23,9 @@ from pyalluxio.system_calls import memfd_create
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
 from pyalluxio.wire.methods import Method, method
-from pyalluxio.worker.leases.table import LeaseTable, Shared, boot_time_s, open_environment
+from pyalluxio.worker.leases.table import Expired, LeaseTable, OpenTree, Shared, boot_time_s, open_environment
 from pyalluxio.worker.leases.table_writer import TableWriter
-from pyalluxio.worker.leases.tenure import Tenure
+from pyalluxio.worker.leases.tenure import CLOCK_RATE_MIN, Tenure
 
 log = logging.getLogger(__name__)
 
@@ -42,6 +42,14 @@ SPARE_BYTES = 256 << 20  # for the pages that a transaction copies
 _DATAGRAM_BYTES_MAX = 256 << 10
 
 
+class Moment(NamedTuple):
+    """A time on this worker's clock, and one on the clock of a leadership that is no later."""
+
+    own_s: float
+    leaders_s: float
+    leadership: int
+
+
 class Renewals:
     """Call `open`, `run` and `close`.
 
@@ -56,6 +64,7 @@ class Renewals:
         self._files = ExitStack()
         self._worker_id: Callable[[], int] = int
         self._reads = pb.Reads()
+        self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
         self._miss_count = 0
         self._misses_due = MISSES_MIN
         self._read_s = self._missed_s = self._reported_s = -math.inf
@@ -110,6 +119,47 @@ class Renewals:
                 async with asyncio.timeout(LEAVE_TIMEOUT_S):
                     await self._call(method(SERVICE, "RenewLease"), request, LEAVE_TIMEOUT_S)
 
+    # --- for those who ask the buckets -----------------------------------------------------------------------------
+
+    def now(self) -> Moment:
+        now_s, (arrived_s, leaders_s) = boot_time_s(), self._replied_s
+        return Moment(now_s, leaders_s + (now_s - arrived_s) * CLOCK_RATE_MIN, self._tenure.last.leadership)
+
+    def is_open(self, tree: OpenTree) -> bool:
+        """Return whether nothing has changed in a tree since it was found."""
+        current = self._writer.open_trees.get(tree.prefix)
+        return current is not None and current.number == tree.number and boot_time_s() < self._tenure.until_s
+
+    def give_up(self, tree: OpenTree) -> None:
+        """Leave a tree to the leader, until that opens it again."""
+        if self.is_open(tree):
+            self._write(self._writer.close, tree.prefix)
+
+    def confirmed(self, file: Expired, asked: Moment, *, has_waited: bool) -> None:
+        """Extend the age of a status. The leader learns of it, so that a listing can take over where that pays."""
+        self._write(self._writer.confirm, file.path, file.leased.file_id, asked.own_s)
+        reads = self._reads
+        if reads.leadership != asked.leadership:
+            reads.leadership = asked.leadership
+            del reads.checked[:]
+        reads.checkCount += 1
+        if len(reads.checked) < REPORTED_MAX["checked"]:
+            reads.checked.add(path=file.path.decode(), askedS=asked.leaders_s, hasWaited=has_waited)
+        self._count(1)
+
+    def _write(self, change: Callable[..., None], *arguments: Any) -> None:
+        if self._tenure.last.holder:
+            try:
+                change(*arguments)
+            except lmdb.Error as error:
+                self._give_up_table(error)
+
+    async def adopt(self, request: Any) -> Any:
+        """Return the leader's AdoptResponse, or raise the error of one attempt."""
+        request.workerId = self._worker_id()
+        self._count(0)
+        return await self._call(method(SERVICE, "AdoptObjects"), request, REPLY_TIMEOUT_S)
+
     # --- the lease -------------------------------------------------------------------------------------------------
 
     async def _renew(self) -> None:
@@ -140,6 +190,7 @@ class Renewals:
             holder=last.holder, leadership=last.leadership, number=last.number, waitS=wait_s, reads=reads
         )
         reply = await self._call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
+        self._replied_s = boot_time_s(), reply.nowS
         if self._tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
             self._writer.clear()
         self._writer.apply(reply, asked_s, self._tenure.until_s)
@@ -170,13 +221,8 @@ class Renewals:
             has_misses, notes = msgpack.decode(self._notes.recv(_DATAGRAM_BYTES_MAX))
         except BlockingIOError:
             return
-        self._read_s, reads = boot_time_s(), self._reads
-        if has_misses:
-            if self._read_s > self._missed_s + REPORT_S:
-                self._misses_due = MISSES_MIN
-            self._missed_s = self._read_s
+        reads = self._reads
         for kind, subject in notes:
-            self._miss_count += has_misses and kind not in ("used", "opened")
             listed = getattr(reads, kind)
             if len(listed) >= REPORTED_MAX[kind]:
                 continue
@@ -184,6 +230,16 @@ class Renewals:
                 listed.append(subject.decode(errors="replace"))
             elif (question := pb.Permit(user=subject[0], acls=subject[1])) not in listed:
                 listed.append(question)
+        self._count(sum(kind not in ("used", "opened") for kind, _ in notes) if has_misses else 0)
+
+    def _count(self, miss_count: int) -> None:
+        """Note that this worker has readers, and have their reads reported if that is due."""
+        self._read_s, reads = boot_time_s(), self._reads
+        if miss_count:
+            if self._read_s > self._missed_s + REPORT_S:
+                self._misses_due = MISSES_MIN
+            self._missed_s = self._read_s
+            self._miss_count += miss_count
         if self._is_idle or self._miss_count >= self._misses_due or len(reads.opened) >= REPORTED_MAX["opened"] // 2:
             self._is_report_due.set()
 

@@ -5,6 +5,7 @@ and asks no other process. So a recall is complete with its commit, even while a
 
     HEAD              the lease
     a path            its `Leased`
+    TREE + a path     its `OpenTree`
     `permit_key(…)`   until when a user may read the files with certain ACLs
     `template_key(…)` what several statuses have in common
 
@@ -26,23 +27,35 @@ from typing import Any, Final, NamedTuple
 
 import lmdb
 from msgspec import Struct, msgpack
+from msgspec.structs import replace
 
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import GrantKey
 from pyalluxio.wire.auth.sasl import Identity
-from pyalluxio.wire.blocks.read_frames import FOLDERS, KEEPS_ACCESS_TIME, OPENS, WITH_ATTRIBUTES
+from pyalluxio.wire.blocks.read_frames import (
+    CHECKS,
+    FETCHES,
+    FOLDERS,
+    IS_AHEAD,
+    KEEPS_ACCESS_TIME,
+    OPENS,
+    WITH_ATTRIBUTES,
+)
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
 from pyalluxio.wire.gen.grant_pb2 import Grant
-from pyalluxio.wire.leases import PATH_BYTES_MAX
+from pyalluxio.wire.leases import PATH_BYTES_MAX, may_be_fetched
 from pyalluxio.worker.leases.templates import Template
 
 HEAD: Final = b"#"
+TREE: Final = b"&"
 NOTES_MAX: Final = 100  # in one datagram
 USES_MAX: Final = 64
 NOTE_MISSES_S: Final = 0.002
 NOTE_HITS_S: Final = 0.2
 PERMIT_AHEAD_S: Final = 10.0
 GUEST_AHEAD_S: Final = 2.0
+# An announced file is confirmed in this last part of its age. Listings of busy trees come earlier.
+AHEAD_SHARE: Final = 0.05
 PARSED_TEMPLATES_MAX: Final = 4096
 
 # Unlike the monotonic clock, it goes on while the host is suspended.
@@ -70,6 +83,7 @@ class Head(Struct, array_like=True, gc=False):
     grant_expires_ms: int = 0
     loss_count: int = 0
     cluster_id: bytes = b""
+    has_open_trees: bool = False
 
 
 class Leased(Struct, array_like=True, gc=False):
@@ -100,9 +114,40 @@ class Leased(Struct, array_like=True, gc=False):
     acls: bytes = b""
     grant: bytes = b""
     lacks_attributes: bool = False
+    same_upto_ms: int = 0
+
+
+class Expired(NamedTuple):
+    """A file that the caller may read once its bucket has confirmed the status."""
+
+    path: bytes
+    leased: Leased
+
+
+class OpenTree(Struct, frozen=True, array_like=True, gc=False):
+    """See lease.proto. `number` is another one each time that the tree is opened; `prefix` ends with a slash."""
+
+    number: int
+    leadership: int
+    prefix: str
+    acls: bytes
+    age_s: float
+    mount_id: int
+    ufs_path: str
+    exceptions: tuple[str, ...]
+    length_max: int
+    settled_s: float
+
+
+class Uncached(NamedTuple):
+    """A path that the caller may read if the bucket has its object."""
+
+    path: str
+    tree: OpenTree
 
 
 decode_leased = msgpack.Decoder(Leased).decode
+_decode_tree = lru_cache(maxsize=64)(msgpack.Decoder(OpenTree).decode)
 _decode_head = msgpack.Decoder(Head).decode
 _grant_key = lru_cache(maxsize=2)(GrantKey)
 _templates: dict[bytes, Template] = {}  # a key is a hash of its content, so none gets stale
@@ -155,10 +200,10 @@ class LeaseTable:
         self._send_notes()
         self._environment, self._socket = None, -1
 
-    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | None:
+    def find(self, subject: bytes, identity: Identity, flags: int) -> Leased | Expired | Uncached | None:
         """Return the file at a path; None if the leader has to answer. Call it on the event loop.
 
-        subject, flags  of a PATH in `read_frames`
+        subject, flags  of a PATH in `read_frames`. Only CHECKS finds an `Expired`, and only FETCHES an `Uncached`
         """
         if self._environment is None:
             return None
@@ -169,28 +214,44 @@ class LeaseTable:
                 return None
             record, now_s = tx.get(path), boot_time_s()
             if record is None or path.startswith(head.hidden):
+                if flags & FETCHES and head.has_open_trees and now_s < head.until_s and (new := _uncached(tx, path)):
+                    has_permit = not new.tree.acls or self._has_permit(tx, identity, new.tree.acls, now_s)
+                    return new if has_permit and _is_within_limits(identity, new.path) else None
                 self._note_miss("missed", path)
                 return None
             leased = decode_leased(record)
             is_doubtful = leased.loss_count != head.loss_count and (
                 leased.is_folder or (leased.lacks_attributes and flags & WITH_ATTRIBUTES)
             )
-            if now_s >= head.until_s or now_s >= leased.fresh_s or is_doubtful:
+            is_old = now_s >= leased.fresh_s
+            if now_s >= head.until_s or is_doubtful or (is_old and not (flags & CHECKS and leased.same_upto_ms)):
                 self._note_miss("expired", path)
                 return None
             restore(tx, path, leased)
             if leased.acls and not self._has_permit(tx, identity, leased.acls, now_s):
                 return None
-        if identity.paths and not users.terms_of(users.user_of(identity)).covers(path.decode()):
+        if identity.paths and not _is_within_limits(identity, path.decode()):
             return None
         if (leased.is_folder and not flags & FOLDERS) or (leased.lacks_attributes and flags & WITH_ATTRIBUTES):
             return None
+        if is_old or (flags & IS_AHEAD and flags & CHECKS and _expires_soon(leased, now_s)):
+            return Expired(path, leased)
         if len(self._used) < USES_MAX and path not in self._used:
             self._note_use(path, leased, now_s)
         if now_s > leased.access_due_s and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
             self._note("opened", path)
         if leased.grant:
             _add_grant(leased, head, identity)
+        return leased
+
+    def for_caller(self, path: str, leased: Leased, identity: Identity, flags: int) -> Leased:
+        """Return a status that is not in the table as `find` would."""
+        leased = replace(leased)
+        if boot_time_s() > leased.access_due_s and flags & (OPENS | KEEPS_ACCESS_TIME) == OPENS:
+            self._note_miss("opened", path.encode())
+        if leased.grant and self._environment is not None:
+            with self._environment.begin() as tx:
+                _add_grant(leased, _decode_head(tx.get(HEAD)), identity)
         return leased
 
     def _has_permit(self, tx: Any, identity: Identity, acls: bytes, now_s: float) -> bool:
@@ -240,6 +301,23 @@ class LeaseTable:
         if notes:
             with suppress(OSError):
                 os.write(self._socket, msgpack.encode((has_misses, notes)))
+
+
+def _is_within_limits(identity: Identity, path: str) -> bool:
+    return not identity.paths or users.terms_of(users.user_of(identity)).covers(path)
+
+
+def _expires_soon(leased: Leased, now_s: float) -> bool:
+    return bool(leased.same_upto_ms) and now_s >= leased.fresh_s - leased.age_s * AHEAD_SHARE
+
+
+def _uncached(tx: Any, key: bytes) -> Uncached | None:
+    path, end = key.decode(errors="surrogateescape"), len(key)
+    while (end := key.rfind(b"/", 0, end)) >= 0:
+        if (record := tx.get(TREE + key[: end + 1])) is not None:
+            tree = _decode_tree(record)
+            return Uncached(path, tree) if may_be_fetched(path) and not f"{path}/".startswith(tree.exceptions) else None
+    return None
 
 
 def _add_grant(leased: Leased, head: Head, identity: Identity) -> None:

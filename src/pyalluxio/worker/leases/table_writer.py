@@ -5,6 +5,7 @@ A recall or a listing may concern millions of paths. Such work is done in steps,
 
 from __future__ import annotations
 
+import itertools
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Iterable
@@ -14,9 +15,9 @@ from typing import Any
 from msgspec import Struct, msgpack
 
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
-from pyalluxio.wire.leases import PATH_BYTES_MAX, folder_of
+from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, folder_of
 from pyalluxio.worker.leases import templates
-from pyalluxio.worker.leases.table import HEAD, Head, Leased, decode_leased, permit_key, template_key
+from pyalluxio.worker.leases.table import HEAD, TREE, Head, Leased, OpenTree, decode_leased, permit_key, template_key
 
 log = logging.getLogger(__name__)
 
@@ -54,6 +55,8 @@ class TableWriter:
         self._listings: deque[_Sweep] = deque(maxlen=LISTINGS_MAX)
         self._transient: OrderedDict[bytes, None] = OrderedDict()
         self._seen_once: set[bytes] = set()  # the keys of templates that are not stored
+        self.open_trees: dict[str, OpenTree] = {}  # by prefix
+        self._tree_numbers = itertools.count(1)
         self._has_warned = False
         self._serial = 0
         self.clear()
@@ -74,6 +77,7 @@ class TableWriter:
         self._recalls.clear()
         self._listings.clear()
         self._transient.clear()
+        self.open_trees.clear()
         self._template_count = 0
         with self._environment.begin(write=True) as tx:
             tx.drop(self._environment.open_db(txn=tx), delete=False)
@@ -88,10 +92,13 @@ class TableWriter:
             for status in reply.statuses:
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
                     continue
+                if status.HasField("tree"):
+                    self._open(tx, status, reply.renewal.leadership)
+                    continue
                 old = tx.get(key)
                 if status.info and (has_room or old):
                     info = FileInfo.FromString(status.info)
-                    leased = _leased(status, info, asked_s, loss_count)
+                    leased = leased_of(status, info, asked_s, loss_count)
                     self._share_template(tx, key, leased, info)
                     if old and status.ageS:  # it was not recalled, and a new leader does not know how fresh it is
                         leased.fresh_s = max(leased.fresh_s, decode_leased(old).fresh_s)
@@ -104,6 +111,8 @@ class TableWriter:
                 )
             for scope in reply.renewal.recalled:
                 self._recall(tx, scope)
+            if loss_count != self._head.loss_count or not has_room:
+                self._close(tx, "/")  # a file without a status may be cached, and would be fetched again
             for each in reply.listings:
                 prefix = _prefix(each.folder)
                 start, upto = prefix + each.after.encode() + b"\0", prefix + each.upto.encode()
@@ -117,6 +126,42 @@ class TableWriter:
         """Continue the recalls and listings."""
         with self._environment.begin(write=True) as tx:
             self._step(tx)
+
+    def confirm(self, path: bytes, file_id: int, asked_s: float) -> None:
+        """Record that the bucket had a version of a file at a time."""
+        with self._environment.begin(write=True) as tx:
+            if (record := tx.get(path)) and (leased := decode_leased(record)).file_id == file_id:
+                leased.fresh_s = max(leased.fresh_s, asked_s + leased.age_s)
+                tx.put(path, msgpack.encode(leased))
+
+    def close(self, prefix: str) -> None:
+        """Leave an open tree to the leader."""
+        with self._environment.begin(write=True) as tx:
+            self._close(tx, prefix)
+
+    def _open(self, tx: Any, status: Any, leadership: int) -> None:
+        prefix, given = _prefix(status.path.removesuffix(OPEN)).decode(), status.tree
+        if prefix in self.open_trees:  # nothing has changed there
+            return
+        exceptions = tuple(f"{path}/" for path in given.exceptions)
+        tree = self.open_trees[prefix] = OpenTree(
+            next(self._tree_numbers),
+            leadership,
+            prefix,
+            status.acls,
+            status.ageS,
+            given.mountId,
+            given.ufsPath,
+            exceptions,
+            given.lengthMax,
+            given.settledS,
+        )
+        tx.put(TREE + prefix.encode(), msgpack.encode(tree))
+
+    def _close(self, tx: Any, above: str) -> None:
+        for prefix in [prefix for prefix in self.open_trees if prefix.startswith(above)]:
+            del self.open_trees[prefix]
+            tx.delete(TREE + prefix.encode())
 
     def _has_room(self) -> bool:
         facts = self._environment.stat()
@@ -151,6 +196,9 @@ class TableWriter:
                 tx.delete(self._transient.popitem(last=False)[0])
 
     def _recall(self, tx: Any, scope: str) -> None:
+        if scope.endswith(OPEN):
+            self._close(tx, _prefix(scope.removesuffix(OPEN)).decode())
+            return
         folder = folder_of(scope)
         if folder is None and len(key := scope.encode()) <= PATH_BYTES_MAX:
             tx.delete(key)
@@ -171,6 +219,7 @@ class TableWriter:
                 else:
                     _confirm(tx, key, sweep)
         self._head.hidden = tuple({sweep.prefix for sweep in self._recalls})
+        self._head.has_open_trees = bool(self.open_trees)
         tx.put(HEAD, msgpack.encode(self._head))
 
 
@@ -202,7 +251,7 @@ def _confirm(tx: Any, key: bytes, listing: _Sweep) -> None:
         tx.put(key, msgpack.encode(leased))
 
 
-def _leased(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
+def leased_of(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
     data = status.info
     return Leased(
         file_id=info.fileId,
@@ -221,4 +270,5 @@ def _leased(status: Any, info: Any, asked_s: float, loss_count: int) -> Leased:
         acls=status.acls,
         grant=status.grant,
         lacks_attributes=status.lacksAttributes,
+        same_upto_ms=status.sameUptoMs,
     )

@@ -9,6 +9,7 @@ from typing import Any
 from pyalluxio.errors import AlluxioError, InvalidArgument, PermissionDenied
 from pyalluxio.ids import BlockId
 from pyalluxio.ufs.attributes import as_xattr
+from pyalluxio.ufs.objects.objects import Fetched
 from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.gen.first_read_pb2 import AwaitCachedResponse, LookUpResponse
@@ -45,14 +46,7 @@ class FirstReadService:
             return LookUpResponse(result=LookUpResponse.FAILED)
         if fetched is None:
             return LookUpResponse(result=LookUpResponse.NO_OBJECT)
-        return LookUpResponse(
-            result=LookUpResponse.FOUND,
-            lengthBytes=fetched.found.length_bytes,
-            lastModifiedMs=fetched.found.last_modified_ms,
-            contentHash=fetched.found.content_hash,
-            isHashOpaque=fetched.found.is_hash_opaque,
-            xattr=None if fetched.attributes is None else as_xattr(fetched.attributes),
-        )
+        return response_for(fetched)
 
     async def get_looked_up(self, request: Any, call: Any) -> bytes:
         check_block_id(request.blockId, "GetLookedUp")
@@ -68,3 +62,14 @@ class FirstReadService:
         await self._reads.fetches.until_kept()
         await self._report()
         return AwaitCachedResponse()
+
+
+def response_for(fetched: Fetched) -> Any:
+    return LookUpResponse(
+        result=LookUpResponse.FOUND,
+        lengthBytes=fetched.found.length_bytes,
+        lastModifiedMs=fetched.found.last_modified_ms,
+        contentHash=fetched.found.content_hash,
+        isHashOpaque=fetched.found.is_hash_opaque,
+        xattr=None if fetched.attributes is None else as_xattr(fetched.attributes),
+    )

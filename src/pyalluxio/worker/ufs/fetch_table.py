@@ -19,6 +19,8 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.whole_objects import WholeObjects
 
 LOAD_WAIT_S = 5.0
+LATEST_MAX, NOTED_PATH_MAX = 10_000, 1200
+UNNAMED = BlockId(-1)
 
 Commit = Callable[[CommittedBlock], Awaitable[None]]  # reports the block to the master
 
@@ -38,6 +40,10 @@ class FetchTable:
         self.commit, self.commit_small = commit, commit_small
         self.metrics = metrics
         self.running: dict[BlockId, object] = {}  # a MemoryFetch, PageFetch or Load
+        # By their paths in the storage: objects whose block has no id yet, each with what waits for that; and the
+        # blocks that were fetched last, whose statuses may still be on their way here.
+        self.unnamed: dict[str, Callable[[], Awaitable[object]]] = {}
+        self._latest: OrderedDict[str, BlockId] = OrderedDict()
         self.budget = Budget()
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
@@ -51,7 +57,31 @@ class FetchTable:
             del self.running[block_id]
 
     def ranges_of(self, block: StoredBlock) -> StoredRanges:
+        self.note_path(block)
         return StoredRanges(self.ufs_blocks, self.metrics, block)
+
+    def note_path(self, block: StoredBlock) -> None:
+        if block.block_id != UNNAMED and len(block.ufs_path) <= NOTED_PATH_MAX:
+            self._latest.pop(block.ufs_path, None)
+            self._latest[block.ufs_path] = block.block_id
+            if len(self._latest) > LATEST_MAX:
+                self._latest.popitem(last=False)
+
+    def has_just_fetched(self, ufs_path: str) -> bool:
+        """Return whether a block of an object is here, or on its way."""
+        block_id, store = self._latest.get(ufs_path), self.blocks.store
+        return block_id is not None and bool(
+            block_id in self.running or store.committed(block_id) or store.partial(block_id)
+        )
+
+    async def until_named(self, ufs_path: str) -> None:
+        """Wait until the fetch of an object can be joined by the id of its block, if there is one."""
+        if (wait := self.unnamed.get(ufs_path)) is not None:
+            await wait()
+
+    async def report_later(self, block: CommittedBlock) -> None:
+        """A `Commit` for a block that comes with many others."""
+        self.blocks.report_soon()
 
     def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
         """Run a task that ends with the worker at the latest."""

@@ -23,7 +23,7 @@ from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.worker.disk.page_file import page_bytes, page_count
 from pyalluxio.worker.store import CommittedBlock
 from pyalluxio.worker.ufs.budget import Use
-from pyalluxio.worker.ufs.fetch_table import FetchTable, Load
+from pyalluxio.worker.ufs.fetch_table import UNNAMED, FetchTable, Load
 from pyalluxio.worker.ufs.memory_fetch import HELD_S, OVERHEAD_BYTES, HeldRange, MemoryFetch
 from pyalluxio.worker.ufs.shared_fetch import Caching, Follower, PageFetch
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
@@ -68,6 +68,7 @@ class Fetches(FetchTable):
 
     async def until_kept(self) -> None:
         """Wait for the blocks that are being cached from memory now, at most for HELD_S."""
+        await asyncio.gather(*map(self.until_named, list(self.unnamed)))
         if tasks := [each.keeping for each in self.running.values() if isinstance(each, MemoryFetch) and each.keeping]:
             await asyncio.wait(tasks, timeout=HELD_S)
 
@@ -144,7 +145,7 @@ class Fetches(FetchTable):
 
         Raises:   ResourceExhausted.  The errors of the storage.
         """
-        if (fetch := self._reserve(block, Use.SMALL_OBJECT)) is None:
+        if block.ufs_path in self.unnamed or (fetch := self._reserve(block, Use.SMALL_OBJECT)) is None:
             raise ResourceExhausted(f"Block {block.block_id} is being read, or the memory for fetches is used up.")
         self.blocks.store.shares.expect(block.block_id, None, block.ufs_path)  # its reader names no path
         fetch.is_look_up = True
@@ -153,6 +154,15 @@ class Fetches(FetchTable):
             awaited.set()
         fetched: Fetched | None = await fetch.result()
         return fetched
+
+    def begin_unnamed(
+        self, mount_id: int, ufs_path: str, length_max: int, *, with_attributes: bool
+    ) -> MemoryFetch | None:
+        """Begin the lookup of an object whose file is not known; `leave` it. None: there is no memory for it."""
+        if fetch := self._reserve(StoredBlock(UNNAMED, mount_id, ufs_path, 0, length_max), Use.SMALL_OBJECT):
+            fetch.is_look_up = True
+            fetch.begin(fetch.look_up(None, with_attributes=with_attributes))
+        return fetch
 
     async def looked_up_bytes(self, block_id: BlockId) -> int:
         """Wait for the LookUp of a block, and return its length. Raises BlockDoesNotExist: no content is held."""
@@ -177,6 +187,8 @@ class Fetches(FetchTable):
 
     async def keep_from_memory(self, block: StoredBlock) -> CommittedBlock | None:
         """Cache a block that is in memory, admitted or not; None if the caller has to write it. Raises as `read`."""
+        self.note_path(block)
+        await self.until_named(block.ufs_path)
         if block.ufs_path and (fetch := self.in_memory(block)) and (held := await fetch.read(0, 0, may_cache=False)):
             keeping = fetch.keep()
             await held.close()

@@ -15,13 +15,14 @@ from typing import Any
 
 from pyalluxio.client.read.file_pattern import Ranges
 from pyalluxio.errors import AlluxioError, BlockAlreadyExists, Unavailable
+from pyalluxio.ids import BlockId
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.objects import Fetched
 from pyalluxio.wire.blocks.small_blocks import AHEAD_HELD_S
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.block_io import response_with
 from pyalluxio.worker.ufs.budget import Use
-from pyalluxio.worker.ufs.fetch_table import FetchTable
+from pyalluxio.worker.ufs.fetch_table import UNNAMED, FetchTable
 from pyalluxio.worker.ufs.stored_ranges import StoredBlock
 
 log = logging.getLogger(__name__)
@@ -48,6 +49,7 @@ class MemoryFetch:
         self.is_announced = self.is_look_up = False
         self.keeping: asyncio.Task[None] | None = None
         self._table = table
+        self._commit = table.commit_small
         self._ranges = table.ranges_of(block)
         self._use, self._counted_bytes = use, block.length_bytes + OVERHEAD_BYTES
         self._user_count = 1  # its request, its readers, and the write to the cache
@@ -56,9 +58,25 @@ class MemoryFetch:
         self._expiry: asyncio.TimerHandle | None = None
 
     def begin(self, request: Coroutine[Any, Any, Any]) -> None:
-        self._table.running[self.block.block_id] = self
+        if self.block.block_id == UNNAMED:
+            self._user_count += 1  # until its caller leaves
+        else:
+            self._table.running[self.block.block_id] = self
         self.request = self._table.start(request, "fetch-into-memory")
         self.request.add_done_callback(self._on_reply)
+
+    def name(self, block_id: BlockId, *, is_wanted: bool) -> bool:
+        """Give an UNNAMED block its id; return whether readers of that id find this content from now on."""
+        table, self.block = self._table, self.block._replace(block_id=block_id)
+        is_here = (
+            block_id in table.running or table.blocks.store.committed(block_id) or table.blocks.store.partial(block_id)
+        )
+        table.note_path(self.block)
+        if is_here or not is_wanted or self.content is None:
+            return False
+        table.running[block_id], self._commit = self, table.report_later
+        table.blocks.store.shares.expect(block_id, None, self.block.ufs_path)
+        return True
 
     async def download(self, content_hash: str) -> None:
         self.content = await self._ranges.read_whole(content_hash)
@@ -75,7 +93,7 @@ class MemoryFetch:
         if fetched and fetched.content and content_hash in (None, written_hash(fetched.found.content_hash or "")):
             self.content, self._uncounted_at = fetched.content, uri
         elif fetched:
-            self._table.metrics.count_fetch(block_id, min(fetched.found.length_bytes, length_max), uri)
+            self._table.metrics.count_fetch(max(block_id, 0), min(fetched.found.length_bytes, length_max), uri)
         return fetched
 
     def _on_reply(self, request: asyncio.Task[Any]) -> None:
@@ -138,7 +156,7 @@ class MemoryFetch:
                 self.leave()
             if self._ranges.first is not None:
                 table.whole_objects.add(self.block, self._ranges.first)
-            await table.commit_small(committed)
+            await self._commit(committed)
         except BlockAlreadyExists:
             return  # a writer has it
         except AlluxioError as error:  # if only the report has failed, the next heartbeat repeats it
@@ -180,7 +198,7 @@ class MemoryFetch:
     def _count_look_up(self) -> None:
         if self._uncounted_at:
             self._table.metrics.add(counters.BLOCKS_READ_UFS)
-            self._table.metrics.count_fetch(self.block.block_id, len(self.content or b""), self._uncounted_at)
+            self._table.metrics.count_fetch(max(self.block.block_id, 0), len(self.content or b""), self._uncounted_at)
             self._uncounted_at = ""
 
 

@@ -16,7 +16,7 @@ from pyalluxio.ids import BlockId, file_id_of_block, sequence_number
 from pyalluxio.ufs import UfsReader
 from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.objects.object_store import ObjectUfs
-from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.ufs.objects.objects import Fetched, Stored
 from pyalluxio.worker.ufs.fetched_attributes import FetchedAttributes
 from pyalluxio.worker.ufs.known_files import Checked, KnownFiles
 from pyalluxio.worker.ufs.ufs_mounts import UfsMounts
@@ -35,6 +35,11 @@ class UfsBlocks:
     async def is_bucket(self, mount_id: int) -> bool:
         """Return whether a mount is an object store, which limits the speed of each connection."""
         return (await self._mounts.get(mount_id)).ufs.is_object_store
+
+    async def status(self, mount_id: int, ufs_path: str) -> Stored | None:
+        """Return the object at a path, by one HEAD."""
+        mount = await self._mounts.get(mount_id)
+        return await mount.ufs.object_at(mount.path_below(ufs_path)) if isinstance(mount.ufs, ObjectUfs) else None
 
     async def fetch(
         self, mount_id: int, ufs_path: str, length_max: int, *, with_attributes: bool

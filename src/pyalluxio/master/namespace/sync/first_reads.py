@@ -136,7 +136,7 @@ class FirstReads:
         if ufs is None:
             return None
         health = self._master.under_storages.health(mount_id)
-        folder = await health.ask(partial(ufs.status_of_directory, "/"), f'"{path}" cannot be looked up')
+        folder = await self.any_folder(mount_id, ufs, f'"{path}" cannot be looked up')
         # Only the file is locked, so that the readers of a new directory do not wait for each other. The lock keeps
         # a listing from loading the file with another id.
         async with self._master.locks.hold((path,), LOCK_TIMEOUT_S) as lock:
@@ -166,7 +166,7 @@ class FirstReads:
             if reply.result == LookUpResponse.FAILED:
                 self._failed.append(ufs_path)
                 return None
-            status = _status_of(reply, folder, paths.name(path))
+            status = looked_up_status(reply, folder, paths.name(path))
             if status is None or not status.length_bytes:  # an empty object above other keys is a directory, too
                 with waiting_for(Wait.STORAGE):
                     what = f"The status of {ufs_path} cannot be read"
@@ -174,12 +174,16 @@ class FirstReads:
             if status is None:
                 return LookedUp(below, exists=False, asked_s=asked_s)
             statuses = {component.path: replace(implied, name=paths.name(component.path)) for component in below}
-            statuses[path] = self._found(ufs, status)
+            statuses[path] = self.found(ufs, status)
             options = replace(options, file_id=file_id)
             add = partial(load_metadata.load_path, path=path, statuses=statuses, options=options)
             await self._master.write(None, add, (path,), lock)
             reader.has_content = 0 < status.length_bytes <= length_max
             return LookedUp(below, exists=True, asked_s=asked_s)
+
+    async def any_folder(self, mount_id: int, ufs: ObjectUfs, what: str = "A bucket cannot be read") -> UfsStatus:
+        """Return the status that all folders of a bucket have; only the first call may take a request."""
+        return await self._master.under_storages.health(mount_id).ask(partial(ufs.status_of_directory, "/"), what)
 
     def note_loaded(self, path: str) -> None:
         """Record the length of a file that was loaded for a reader, in either way."""
@@ -188,7 +192,7 @@ class FirstReads:
             if inode is not None and not inode.is_directory:
                 self._lengths.note(context.mounts.mount_of(path).mount_id, inode.length_bytes)
 
-    def _found(self, ufs: ObjectUfs, status: UfsStatus) -> FoundStatus:
+    def found(self, ufs: ObjectUfs, status: UfsStatus) -> FoundStatus:
         """Convert a status; attributes get the time at which they were read."""
         if status.xattr:
             as_of = object_attributes.as_of(status.last_modified_ms, self._master.clock.now_ms())
@@ -221,7 +225,7 @@ class FirstReads:
             contentHash=version.content_hash,
         )
         reply = await self._ask(fetcher, request, mount_id, ufs_path)
-        return _status_of(reply, await ufs.status_of_directory(ufs_path), inode.name) if reply.xattr else None
+        return looked_up_status(reply, await ufs.status_of_directory(ufs_path), inode.name) if reply.xattr else None
 
     def _bucket(self, mount_id: int) -> ObjectUfs | None:
         storages = self._master.under_storages
@@ -236,7 +240,7 @@ class FirstReads:
             return await fetcher.look_up(request)
 
 
-def _status_of(reply: Any, folder: UfsStatus, name: str) -> UfsStatus | None:
+def looked_up_status(reply: Any, folder: UfsStatus, name: str) -> UfsStatus | None:
     """Return the file in a LookUpResponse; it has the owner and mode of any `folder` in its bucket."""
     if reply.result != LookUpResponse.FOUND:
         return None

@@ -13,8 +13,9 @@ from typing import Any
 from pyalluxio import __version__
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
-from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted
+from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted, SafeMode
 from pyalluxio.master.leases import statuses
+from pyalluxio.master.leases.adoption import Adoption
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
@@ -22,15 +23,18 @@ from pyalluxio.master.namespace.calls.object_attributes import ObjectAttributes
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
+from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.file_info import file_info
+from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.persist_done import cluster_id
 from pyalluxio.master.rpc.files.file_messages import file_info_message
 from pyalluxio.master.rpc.security.grant_service import GrantService
-from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.inode import Inode
+from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import lease_pb2 as pb
-from pyalluxio.wire.leases import IDLE_WAIT_S, PATH_BYTES_MAX, REPORTED_MAX
+from pyalluxio.wire.leases import ADOPTED_MAX, IDLE_WAIT_S, OPEN, PATH_BYTES_MAX, REPORTED_MAX
 from pyalluxio.wire.server.handlers import Call
 
 HOLDERS_MAX = 20_000
@@ -40,6 +44,8 @@ REPLY_BYTES = 1 << 20
 STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
 # Only a path's own worker learns where its blocks move. Any other one has to ask again after this time.
 GUEST_S = 3.0
+# Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
+CHECKED_FROM_S = 1.0
 
 
 class LeaseService:
@@ -61,6 +67,7 @@ class LeaseService:
         self._objects = ObjectAttributes(master)
         self._grants = grants
         self._now_s = master.clock.monotonic_s
+        self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         own = master.settings
         ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
@@ -102,6 +109,7 @@ class LeaseService:
             settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
         )
         reply.renewal.CopyFrom(pb.Renewal(**renewal._asdict()))
+        reply.nowS = self._now_s()
         if self._grants is not None:
             reply.grantKey, reply.grantExpiresMs = self._grants.for_holders()
         return reply
@@ -118,6 +126,27 @@ class LeaseService:
         if outbox is not None and (outbox.has_news or request.isLeaseOver):
             self._recalls.wake(outbox.holder)
         return pb.ReportResponse()
+
+    async def adopt_objects(self, request: Any, call: Call) -> Any:
+        self._check_serving()
+        if len(request.objects) > ADOPTED_MAX:
+            raise InvalidArgument(f"The call names {len(request.objects)} objects; send at most {ADOPTED_MAX} at once.")
+        arrived_s, supply, budget = self._now_s(), self._supply, LoopBudget()
+        reply = await Adoption(self._master, self._metadata, self._recalls, self._block_size_bytes).run(request.objects)
+        for fetched, adoption in zip(request.objects, reply.adoptions, strict=True):
+            self._recalls.counts.adoptions += bool(adoption.blockId)
+            if adoption.blockId and not adoption.isWanted:  # the worker lacks the status of a cached file
+                supply.missed(request.workerId, fetched.path)
+            if adoption.blockId and fetched.wantsStatus:
+                await budget.spend(fetched.path)
+                adoption.hasOtherOwner = supply.owners.of_block(adoption.blockId) != request.workerId
+                with self._master.view() as context, suppress(InvalidPath, SafeMode):
+                    found = lookup(context.tx, fetched.path)
+                    if found.inode is not None and found.inode.block_ids[:1] == (adoption.blockId,):
+                        self._describe(adoption.status, context, found, arrived_s, is_volatile=False)
+        if request.objects and reply.adoptions[0].blockId:
+            supply.demand.used(request.objects[0].path, arrived_s)
+        return reply
 
     async def _take(self, reads: Any) -> None:
         """Do for the reads at a worker what GetStatus does for those at the leader."""
@@ -136,6 +165,10 @@ class LeaseService:
                 for path in _paths(reads, "used"):
                     supply.demand.used(path, self._now_s())
                     self._metadata.revalidation.use_leased(context, path)
+        if reads.checked and reads.leadership == self._recalls.ledger.leadership:
+            checks = [(each.path, each.askedS, each.hasWaited) for each in reads.checked if paths.is_plain(each.path)]
+            with self._master.view() as context:
+                self._metadata.revalidation.confirmed_by_workers(context, checks[: REPORTED_MAX["checked"]])
         for path in _paths(reads, "opened"):
             await budget.spend(path)
             with self._master.view() as context:
@@ -181,6 +214,11 @@ class LeaseService:
     def _fill(self, status: Any, context: ReadContext, worker_id: int, holder: int, arrived_s: float) -> None:
         """Complete the message of a path, if the holder may answer for it."""
         path, now_s = status.path, self._now_s()
+        if path.endswith(OPEN):
+            survey = self._supply.surveys.valid(top := path.removesuffix(OPEN))
+            if survey is not None and survey.is_complete and self._recalls.ledger.open(holder, top):
+                status.CopyFrom(survey.status)
+            return
         found = lookup(context.tx, path)
         inode = found.inode
         if inode is None or not statuses.is_leasable(context, path, inode):
@@ -190,8 +228,23 @@ class LeaseService:
             return
         if self._supply.owners.of(path) == worker_id:
             status.freshS, status.ageS = fresh_s - arrived_s, ages.known_s
+            if not ages.is_interval and ages.known_s >= CHECKED_FROM_S and self._is_object(context, path, inode):
+                status.sameUptoMs = object_attributes.current_upto_ms(inode)
         else:
             status.freshS = min(fresh_s, now_s + GUEST_S) - arrived_s
+        self._describe(status, context, found, arrived_s, is_volatile=not ages.may_reuse)
+        self._recalls.counts.statuses += 1
+
+    def _is_object(self, context: ReadContext, path: str, inode: Inode) -> bool:
+        """Return whether one HEAD can confirm a file. An empty object may have become a folder."""
+        if not object_attributes.is_stored(inode) or is_under_way(inode) or inode.length_bytes <= 0:
+            return False
+        return self._master.under_storages.of_mount(context.mounts.mount_of(path).mount_id).is_object_store
+
+    def _describe(
+        self, status: Any, context: ReadContext, found: Lookup, arrived_s: float, *, is_volatile: bool
+    ) -> None:
+        path, inode, now_s = found.path, found.deepest, self._now_s()
         due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
         status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
         status.acls = statuses.acls_of(context, found.inodes)
@@ -199,10 +252,9 @@ class LeaseService:
         if self._grants is not None and inode.block_ids:
             status.grant = self._grants.unsigned(context, inode, path)
         info = file_info_message(file_info(context, inode, path))
-        if not ages.may_reuse:
+        if is_volatile:
             info.isVolatile = True
         status.info = info.SerializeToString(deterministic=True)
-        self._recalls.counts.statuses += 1
 
 
 def _paths(reads: Any, kind: str) -> Iterator[str]:

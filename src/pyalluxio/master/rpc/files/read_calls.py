@@ -41,6 +41,7 @@ from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.passwords import shown_uri
+from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
 
@@ -142,6 +143,8 @@ class ReadCalls:
         make: MakeInfo = self._opened_info if has_mode and options.updateTimestamps else self._infos.make
         if self._metadata.times.page_bytes:
             make = partial(self._counted_info, make)
+        if options.willRead:
+            make = partial(self._info_to_read, make)
         if self.grants is not None and (opens or options.HasField("willRead")):
             make = partial(self.grants.granted_info, make, call.user)
         with self._master.view(call.user, self._shown(make, call)) as context:
@@ -161,6 +164,11 @@ class ReadCalls:
     def _counted_info(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
         if inode.is_directory:
             inode = listings.counted(self._metadata.times, context, Folder.at(context, inode, path), StepBudget(1))
+        return make(context, inode, path, **options)
+
+    def _info_to_read(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
+        if 0 < inode.length_bytes <= LOOKED_UP_BYTES_MAX and not any(map(context.locations, inode.block_ids)):
+            self._master.note_cold_read(path)
         return make(context, inode, path, **options)
 
     def _opened_info(self, context: ReadContext, inode: Inode, path: str, *, exclude_mount_info: bool = False) -> bytes:
