@@ -51,7 +51,8 @@ def encode_batch(entries: Iterable[e.Entry], first_sequence_number: int) -> byte
 
 def encode_part(entry: e.Entry, sequence_number: int) -> bytes:
     """Return one entry as a part of a batch; a batch is its parts, one after the other."""
-    return _BATCH_TAG + _sized(encode(entry, sequence_number))
+    data = encode(entry, sequence_number)
+    return _BATCH_TAG + _varint(len(data)) + data
 
 
 def encode(entry: e.Entry, sequence_number: int | None = None) -> bytes:
@@ -65,8 +66,10 @@ def encode(entry: e.Entry, sequence_number: int | None = None) -> bytes:
     head = b"" if sequence_number is None else _SEQUENCE_TAG + _varint(sequence_number)
     operation_id = getattr(entry, "operation_id", None)
     if operation_id is None:
-        return head + frame + _sized(payload)
-    return b"".join((head, frame, _sized(payload), _OPERATION_TAG, _sized(_operation_bytes(operation_id))))
+        return b"".join((head, frame, _varint(len(payload)), payload))
+    return b"".join(
+        (head, frame, _varint(len(payload)), payload, _OPERATION_TAG, _sized(_operation_bytes(operation_id)))
+    )
 
 
 def decode_batch(data: bytes) -> list[tuple[int, e.Entry | e.PrimacyMarker]]:

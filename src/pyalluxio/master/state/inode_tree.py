@@ -41,7 +41,7 @@ class Lookup(Struct):
 
     def path_of(self, depth: int) -> str:
         """Return the path of the component at a depth; the root has depth 0."""
-        return "/" + "/".join(self.names[:depth])
+        return self.path if depth == len(self.names) else "/" + "/".join(self.names[:depth])
 
 
 def inode_at(tx: ReadTx, path: str) -> Inode | None:

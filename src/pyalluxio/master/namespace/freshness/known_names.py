@@ -11,7 +11,7 @@ from collections import OrderedDict
 
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.ops.context import ReadContext
-from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.inode_tree import Lookup, lookup
 from pyalluxio.master.state.loaded import has_forgotten
 
 
@@ -23,12 +23,8 @@ class KnownNames:
         self._began_empty: OrderedDict[int, None] = OrderedDict()
         self._dropped: OrderedDict[str, None] = OrderedDict()  # stored paths that were removed from the namespace
 
-    def has_all(self, context: ReadContext, path: str) -> bool:
-        """Return whether all names are known in a directory, or in the deepest existing one above a missing path.
-
-        Raises:   InvalidPath: it leads through a file.
-        """
-        found = lookup(context.tx, path)
+    def has_all(self, found: Lookup) -> bool:
+        """Return whether all names are known in a directory, or in the deepest one above a missing path."""
         if self._dropped and not found.is_complete and found.path_of(len(found.inodes)) in self._dropped:
             return False
         for directory in reversed(found.inodes):

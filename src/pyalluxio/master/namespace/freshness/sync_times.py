@@ -321,6 +321,10 @@ class SyncTimes:
         rest = spans[first : first + _COSTED_MAX]
         return 1 + sum(span.page_count for span in rest), sum(span.waited_s for span in rest)
 
+    def is_listed(self, directory: str, top: str) -> bool:
+        """Return whether any listing can contain a child of a directory."""
+        return any(self._listings_of(directory, top, recursive=False))
+
     def _listings_of(
         self, directory: str, top: str, *, recursive: bool
     ) -> Iterator[tuple[list[Span], str, tuple[str, bool]]]:

@@ -42,7 +42,7 @@ from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import NO_TTL
-from pyalluxio.master.state.inode_tree import inode_at, lookup
+from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.master.state.loaded import has_forgotten
 from pyalluxio.retry import now_s
 from pyalluxio.ufs.reserved_paths import PERSISTENCE_FOLDER
@@ -155,16 +155,17 @@ class Metadata:
 
     def knows_all_names(self, context: ReadContext, path: str) -> bool:
         """Return whether all names were loaded once in a directory, or in the deepest one above a missing path."""
-        return self._known.has_all(context, path)
+        return self._known.has_all(lookup(context.tx, path))
 
-    def _was_lacking(self, context: ReadContext, path: str) -> bool:
-        """Return whether a listing, however old, has lacked a path that is missing here."""
-        found = lookup(context.tx, path)
-        if self._known.has_all(context, path):
+    def _was_lacking(self, found: Lookup, top: str) -> bool:
+        """Return whether a listing, however old, has lacked a path that is missing in the mount at `top`."""
+        if self._known.has_all(found):
             return True
-        first = found.path_of(len(found.inodes))
-        listed = self.times.entry(first, context.mounts.mount_of(path).path)
-        since_s = self.times.since_s(paths.parent(first), Descendants.ONE, NEVER_S)
+        parent = found.path_of(len(found.inodes) - 1)
+        if not self.times.is_listed(parent, top):
+            return False
+        listed = self.times.entry(found.path_of(len(found.inodes)), top)
+        since_s = self.times.since_s(parent, Descendants.ONE, NEVER_S)
         return listed is not None and listed.status is None and listed.segment.span.asked_s > since_s
 
     def _committed(self, entries: Sequence[Entry]) -> None:
@@ -192,7 +193,7 @@ class Metadata:
             found = lookup(context.tx, path)
             if len(found.inodes) < len(found.names) + is_directory:
                 mount, top = context.mounts.mount_of(path), found.path_of(len(found.inodes))
-                if self._was_lacking(context, path) or self.times.is_absent(top, mount.mount_id):
+                if self._was_lacking(found, mount.path) or self.times.is_absent(top, mount.mount_id):
                     depth = len(found.inodes)
                 absent_s = self.times.confirmed_s(top, mount.path)
                 if absent_s != NEVER_S and not self.times.is_unloaded(top, mount.path):
@@ -367,11 +368,11 @@ class Metadata:
             directory = pending.pop()
             await budget.spend(directory)
             with self._master.view() as context:
-                inode = lookup(context.tx, directory).inode
+                inode = (found := lookup(context.tx, directory)).inode
                 if inode is None or not inode.is_directory:
                     continue
                 is_loaded = inode.direct_children_loaded
-                is_known = self._known.has_all(context, directory)
+                is_known = self._known.has_all(found)
                 mount = context.mounts.mount_of(directory)
             is_whole = False
             if always or not is_loaded:
@@ -802,7 +803,8 @@ class Metadata:
     def may_be_object(self, path: str) -> bool:
         """Return whether a path has no inode, and is in a bucket that has not been seen to lack it."""
         with suppress(InvalidPath), self._master.view() as context:
-            is_unknown = not (lookup(context.tx, path).is_complete or self._was_lacking(context, path))
+            found = lookup(context.tx, path)
+            is_unknown = not (found.is_complete or self._was_lacking(found, context.mounts.mount_of(path).path))
             return is_unknown and not paths.is_temporary(path) and self.revalidation.lists_pages(path)
         return False
 
@@ -840,9 +842,9 @@ class Metadata:
                 return await self.load_path(path, wanted, even_if_absent=even_if_absent)
             except StorageFailed as error:
                 with self._master.view() as context:
-                    if lookup(context.tx, path).is_complete:
+                    if (found := lookup(context.tx, path)).is_complete:
                         return True  # a client has created it meanwhile
-                    was_lacking = self._was_lacking(context, path)
+                    was_lacking = self._was_lacking(found, context.mounts.mount_of(path).path)
                 if not (was_lacking or self.is_known_absent(path)):
                     raise
                 wanted.note(error)
