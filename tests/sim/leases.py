@@ -1,7 +1,8 @@
 """The rules of leases under random faults: the real `Ledger` and `Tenure`, with a journal and tables of a few lines.
 
 After every event, each worker whose lease has not run out on its own clock must have only committed statuses, even
-while it is paused: its other processes may be answering. And no batch may wait for longer than a lease.
+while it is paused: its other processes may be answering. And no batch may wait for longer than a lease. An open
+tree counts as the statuses of all its files at the beginning of its survey.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any
 
 from pyalluxio.master.leases.ledger import Ledger
 from pyalluxio.path import has_prefix
-from pyalluxio.wire.leases import Renewal, scopes_of
+from pyalluxio.wire.leases import OPEN, Renewal, scopes_of
 from pyalluxio.worker.leases.tenure import Tenure
 
 FOLDERS = ["/", "/a", "/a/x", "/b"]
@@ -30,6 +31,7 @@ class Worker:
     tenure: Tenure
     rate: float  # of its clock
     table: dict[str, int] = field(default_factory=dict)
+    trees: dict[str, dict[str, int]] = field(default_factory=dict)
     call: int = 0  # the one under way
     paused_until_s: float = 0
     mute_until_s: float = 0  # its requests get lost
@@ -62,6 +64,7 @@ class World:
         self.copy: Any = None
         self.has_gone_back = False
         self.ledger: Any = None
+        self.surveys: dict[str, dict[str, int]] = {}
         self.batch: Batch | None = None
         self.held: dict[int, tuple[Worker, float, float, int]] = {}  # by call: when asked and arrived, and the holder
         self.workers = [Worker(tenure(), self.chance.choice((0.975, 1, 1.02))) for _ in range(3)]
@@ -78,7 +81,9 @@ class World:
             event(*arguments)
             for worker in self.workers:
                 if self.now_s * worker.rate < worker.tenure.until_s:
-                    self.require(worker.table.items() <= self.versions.items(), "a worker has an old answer")
+                    for table in (worker.table, *worker.trees.values()):
+                        self.require(table.items() <= self.versions.items(), "a worker has an old answer")
+                    self.counts["open trees"] += len(worker.trees)
                     self.counts["answers"] += len(worker.table)
                 else:
                     self.require(not (self.is_calm and worker.table), "a healthy worker's lease has run out")
@@ -109,14 +114,19 @@ class World:
         if self.now_s >= worker.mute_until_s:
             self.later(self.latency_s(), self.arrive, worker, worker.call, asked_s, worker.tenure.last, wait_s)
 
-    def receive(self, worker: Worker, call: int, asked_s: float, renewal: Renewal, statuses: dict[str, int]) -> None:
+    def receive(
+        self, worker: Worker, call: int, asked_s: float, renewal: Renewal, statuses: dict[str, int], trees: Any
+    ) -> None:
         if self.now_s < worker.paused_until_s:
-            self.later(0.2, self.receive, worker, call, asked_s, renewal, statuses)
+            self.later(0.2, self.receive, worker, call, asked_s, renewal, statuses, trees)
         elif worker.call == call and self.now_s >= worker.deaf_until_s:
             if worker.tenure.accept(renewal, asked_s):
                 self.require(not (self.is_calm and worker.table), "a healthy worker has lost its table")
-                worker.table = {}
+                worker.table, worker.trees = {}, {}
             worker.table |= statuses
+            worker.trees |= trees
+            for top in (scope.removesuffix(OPEN) for scope in renewal.recalled if scope.endswith(OPEN)):
+                worker.trees = {tree: it for tree, it in worker.trees.items() if not has_prefix(tree, top)}
             if recalled := set(renewal.recalled):
                 worker.table = {path: it for path, it in worker.table.items() if recalled.isdisjoint(scopes_of(path))}
             self.ask(worker, call)
@@ -144,10 +154,11 @@ class World:
             worker, asked_s, arrived_s, holder = self.held.pop(call)
             wanted = self.chance.sample(FILES, self.chance.choice((0, 3, len(FILES))))
             statuses = {path: self.versions[path] for path in wanted if self.ledger.hand_out(holder, path, self.now_s)}
+            trees = {top: it for top, it in self.surveys.items() if wanted and self.ledger.open(holder, top)}
             renewal = self.ledger.renew(holder, arrived_s)._replace(
                 settings=self.settings, first_sequence=self.first_sequence, sequence=self.sequence
             )
-            self.later(self.latency_s(), self.receive, worker, call, asked_s, renewal, statuses)
+            self.later(self.latency_s(), self.receive, worker, call, asked_s, renewal, statuses, trees)
 
     def tick(self) -> None:
         self.later(TICK_S, self.tick)
@@ -156,6 +167,9 @@ class World:
         for holder in ledger.overdue(self.now_s):
             self.counts["expiries"] += 1
             ledger.end(holder)
+        if self.batch is None and self.chance.random() < 0.1:
+            ledger.begin_survey(top := self.chance.choice(FOLDERS))
+            self.surveys[top] = {path: it for path, it in self.versions.items() if has_prefix(path, top)}
         if self.batch is None and self.chance.random() < 0.3:
             self.begin_batch()
         if self.chance.random() < 0.02:
@@ -184,6 +198,10 @@ class World:
         else:
             batch.changed = dict.fromkeys(chance.sample(FILES, chance.choice((1, 1, 1, 11))), False)
         batch.recalls = self.ledger.begin_change(batch.changed, self.now_s)
+        for path, is_folder in batch.changed.items():
+            if chance.random() < 0.3:  # for another operation, which waits by itself
+                self.ledger.close(path, self.now_s, is_folder=False)
+            batch.recalls += self.ledger.close(path, self.now_s, is_folder=is_folder)
         self.batch = batch
 
     def commit(self, batch: Batch) -> None:
@@ -237,7 +255,7 @@ class World:
         elif kind < 0.85:  # a restart, orderly or not
             if kind < 0.8 and self.ledger is not None and worker.tenure.last.holder in self.ledger.holders:
                 self.ledger.end(worker.tenure.last.holder)
-            worker.tenure, worker.table, worker.paused_until_s = self.new_tenure(), {}, 0
+            worker.tenure, worker.table, worker.trees, worker.paused_until_s = self.new_tenure(), {}, {}, 0
             self.ask(worker, worker.call)
         elif kind < 0.88:
             self.lose_leader(DELAY_MAX_S, self.change_settings)

@@ -32,6 +32,12 @@ BUGS = {
     "vacant files stand for subfolders": ("upwards(path) if is_folder else scopes_of(path)", "scopes_of(path)"),
     "trees below a folder are not recalled": ("upwards(path) + below", "upwards(path)"),
     "filter is cleared too soon": ("if not self.trees:", "if not trees:"),
+    "new leader takes trees for closed": ("dict.fromkeys(self.holders_of)", "{}"),
+    "survey outlives a change": ("self.surveyed.difference_update(tops)", "pass"),
+    "open tree without a journaled lease": (" and self.covers(holder, top)", ""),
+    "trees below a folder stay open": ("tops += sorted(", "sorted("),
+    "tree counts as closed before the acknowledgement": ("self._open[top] = recall", "pass"),
+    "new survey forgets open trees": ("if recall is None or recall.waiting", "if recall and recall.waiting"),
     "clocks run alike": (" * CLOCK_RATE_MIN", ""),
     "table outlives its holder": ("renewal.holder != last.holder or ", ""),
     "table outlives the settings": (" or renewal.settings != last.settings", ""),
@@ -42,7 +48,7 @@ BUGS = {
 def test_faults_never_cause_an_old_answer_or_a_long_wait() -> None:
     """A reader would get a file that was replaced or closed to it, or writers would hang."""
     counts = sum((World(seed).run() for seed in range(SEEDS)), Counter[str]())
-    assert all(counts[name] > SEEDS for name in ("answers", "commits", "expiries", "leaders")), counts
+    assert all(counts[name] > SEEDS for name in ("answers", "commits", "expiries", "leaders", "open trees")), counts
 
 
 def test_readers_do_not_notice_a_fail_over() -> None:
