@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from pyalluxio.fuse.kernel.options import MountOptions
+from pyalluxio.fuse.write.content import chunks
 from pyalluxio.fuse.write.staging import NoRoom, Staged, Staging
 
 MB = 1 << 20
@@ -45,3 +47,22 @@ def test_the_default_limit_follows_the_free_space(tmp_path: Path, monkeypatch: p
     for staged, length in ((first, 51 * MB), (second, 26 * MB)):
         with pytest.raises(NoRoom):
             staged.reserve(length)
+
+
+async def test_chunks_on_their_way_to_a_worker_never_change(tmp_path: Path) -> None:
+    """They share their memory with the file, which its program goes on writing and cutting meanwhile."""
+    print("seed", seed := random.randrange(1 << 32))
+    draw, staged, model = random.Random(seed), Staged(Staging(MountOptions(staging=str(tmp_path)))), bytearray()
+    sent, expected = [], b""
+    for number in range(100):
+        offset = max(0, len(model) - draw.choice((0, 0, 5, MB)))
+        if len(model) > 3 * MB or draw.random() < 0.2:
+            await staged.cut(offset)
+            del model[offset:]
+        else:
+            data = bytes([number]) * draw.choice((3, MB // 2, MB))
+            await staged.write(offset, data)
+            model[offset : offset + len(data)] = data
+        assert b"".join(sent) == expected and await staged.read(0, 9 * MB) == model
+        sent, expected = [chunk async for chunk in chunks(staged, offset, len(model))], bytes(model[offset:])
+    await staged.discard()

@@ -250,10 +250,10 @@ class AsyncFileWriter:
     async def _send_chunks(self, view: memoryview) -> None:
         """Send the buffer and as much of `view` as makes whole chunks; the rest of it becomes the new buffer."""
         chunk_bytes, start = self._attempt.limits.chunk_bytes, 0
-        if self._buffer:
+        if len(view) < chunk_bytes:  # else one short chunk costs less than a copy of each following one
             start = chunk_bytes - len(self._buffer)
             self._buffer += view[:start]
-            await self._send_buffer()
+        await self._send_buffer()
         end = len(view) - (len(view) - start) % chunk_bytes
         if end > start:
             await self._streamed().write(view[start:end])

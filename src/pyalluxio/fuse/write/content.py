@@ -165,11 +165,12 @@ async def taken_over(budget: Budget, descriptor: int, length: int) -> Local:
     return content
 
 
-async def chunks(content: Local, start: int, end: int) -> AsyncIterator[bytes]:
+async def chunks(content: Local, start: int, end: int) -> AsyncIterator[bytes | memoryview]:
     """Yield a range of bytes in parts; beyond the content's length they are zeros."""
     for offset in range(start, end, CHUNK_BYTES):
         count = min(CHUNK_BYTES, end - offset)
-        yield (await content.read(offset, count)).ljust(count, b"\0")
+        view = content.view(offset, count) if isinstance(content, Staged) else None
+        yield view or (await content.read(offset, count)).ljust(count, b"\0")
 
 
 async def checksum(content: Local, length: int) -> int:

@@ -70,7 +70,8 @@ class Staged:
     def __init__(self, staging: Staging) -> None:
         self._staging = staging
         self._file: IO[bytes] | None = None
-        self._gathered = bytearray()  # the last bytes, which the file may lack
+        # The last bytes, which the file may lack. A view is shared with a writer or a reader, and never changes.
+        self._gathered: bytearray | memoryview = bytearray()
         self._reserved_bytes = 0
         self.length = 0
 
@@ -109,13 +110,26 @@ class Staged:
         assert self._file is not None
         return await asyncio.to_thread(os.pread, self._file.fileno(), min(end, start) - offset, offset) + last
 
+    def view(self, offset: int, count: int) -> memoryview | None:
+        """Return a range without a copy, if all of it is in memory. Later changes do not show in it."""
+        start = offset - self._gathered_from
+        if start < 0 or offset + count > self.length:
+            return None
+        self._gathered = memoryview(self._gathered).toreadonly()
+        return self._gathered[start : start + count]
+
     async def write(self, offset: int, data: bytes | memoryview) -> None:
+        """Write bytes that the caller does not change afterwards: a large write at the end is kept without a copy."""
         if not data:
             return
         self.reserve(offset + len(data))
         if self.has_gathered_enough or not self._gathered_from <= offset <= self.length:
             await self.write_out()
-        if self._gathered_from <= offset <= self.length:
+        if offset == self.length and not self._gathered and len(data) >= GATHERED_BYTES:
+            self._gathered = memoryview(data)
+        elif self._gathered_from <= offset <= self.length:
+            if isinstance(self._gathered, memoryview):
+                self._gathered = bytearray(self._gathered)
             start = offset - self._gathered_from
             self._gathered[start : start + len(data)] = data
         else:

@@ -23,7 +23,7 @@ import errno
 import os
 import struct
 from array import array
-from functools import lru_cache
+from functools import cache, lru_cache
 
 from google_crc32c import extend
 
@@ -76,6 +76,12 @@ def _shift(length_bytes: int) -> int:
         return 1 << 31 - 8 * length_bytes
     half = _shift(length_bytes // 2)
     return _product(_product(half, half), _shift(length_bytes % 2))
+
+
+@cache
+def _span_shifts() -> list[list[int]]:
+    """Return `joined` for a whole span as tables: what each of the four bytes of the first checksum contributes."""
+    return [[joined(byte << place, 0, SPAN_BYTES) for byte in range(256)] for place in (0, 8, 16, 24)]
 
 
 def _product(left: int, right: int) -> int:
@@ -171,11 +177,12 @@ class Checksums:
 
     def of_block(self) -> int:
         """Return the CRC32C of all bytes, from the stored checksums alone."""
-        crc = 0
-        for start in range(0, self.length_bytes, SPAN_BYTES):
-            stop = min(start + SPAN_BYTES, self.length_bytes)
-            crc = joined(crc, self._values[(stop - 1) // PIECE_BYTES], stop - start)
-        return crc
+        crc, per_span = 0, SPAN_BYTES // PIECE_BYTES
+        spans, rest_bytes = divmod(self.length_bytes, SPAN_BYTES)
+        first, second, third, fourth = _span_shifts()
+        for value in self._values[per_span - 1 : spans * per_span : per_span]:
+            crc = first[crc & 255] ^ second[crc >> 8 & 255] ^ third[crc >> 16 & 255] ^ fourth[crc >> 24] ^ value
+        return joined(crc, self._values[-1], rest_bytes) if rest_bytes else crc
 
     # --- verifying --------------------------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from typing import Any, Protocol, runtime_checkable
 from google.protobuf.message import DecodeError
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, RemoteProtocolError
-from pyalluxio.wire.blocks.checksums import crc32c, require_sent
+from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.blocks.frames import data_of_write_request
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.worker.rpc.stream_calls import for_stream
@@ -46,6 +46,31 @@ class FileTarget(Protocol):
         """Append a part of a block that is being written; do nothing if the block is not here."""
 
 
+@runtime_checkable
+class BlockTarget(Protocol):
+    """A target that computes the checksums of its bytes, as long as they go to a block's file."""
+
+    @property
+    def checksums(self) -> Checksums: ...
+
+
+class _StreamChecksum:
+    """The checksum of all chunks so far. It reads only those that their target has not summed."""
+
+    def __init__(self, target: Target) -> None:
+        self._of_target = target.checksums if isinstance(target, BlockTarget) else Checksums()
+        self._length_bytes = 0
+        self._crc: int | None = None
+
+    def add(self, written: memoryview) -> None:
+        self._length_bytes += len(written)
+        if self._length_bytes > self._of_target.length_bytes:
+            self._crc = crc32c(written, self.value())
+
+    def value(self) -> int:
+        return self._of_target.of_block() if self._crc is None else self._crc
+
+
 async def receive_block(
     requests: AsyncIterator[bytes],
     opened: Callable[[Any], AbstractAsyncContextManager[Target]],
@@ -61,22 +86,23 @@ async def receive_block(
         if first is None:
             return
         opened_by = first_command(first)
-        is_summed, crc = opened_by.HasField("crc32c"), 0
+        is_summed = opened_by.HasField("crc32c")
         async with opened(opened_by) as target:
+            checksum = _StreamChecksum(target)
             async for payload in requests:
                 command, data = _parse(payload)
                 if command is None:
                     if not data:
                         raise InvalidArgument("WriteBlock got an empty chunk.")
-                    if is_summed:
-                        crc = crc32c(data, crc)
                     await target.write(data)
+                    if is_summed:
+                        checksum.add(data)
                     count(len(data))
                 else:
                     _check_same(command, opened_by)
                     _check_position(command, target.position)
                     if is_summed and command.HasField("crc32c"):
-                        require_sent(command.crc32c, crc, "a WriteBlock stream")
+                        require_sent(command.crc32c, checksum.value(), "a WriteBlock stream")
                     if command.HasField("fromBlock") and isinstance(target, FileTarget):
                         await target.copy(command.fromBlock)
                     if command.flush:

@@ -17,7 +17,7 @@ from typing import Any
 
 from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfSpace, ResourceExhausted
 from pyalluxio.ids import BlockId, file_id_of_block
-from pyalluxio.wire.blocks.checksums import crc32c, require_sent
+from pyalluxio.wire.blocks.checksums import Checksums, crc32c, require_sent
 from pyalluxio.wire.gen import block_worker_pb2 as pb
 from pyalluxio.wire.gen.block_link_pb2 import LinkBlockResponse
 from pyalluxio.wire.gen.small_block_pb2 import PutBlockResponse
@@ -263,6 +263,10 @@ class NewBlock:
     @property
     def position(self) -> int:
         return (self.writer or self._there).position
+
+    @property
+    def checksums(self) -> Checksums:
+        return Checksums() if self.writer is None else self.writer.checksums
 
     @property
     def _there(self) -> OverflowedBlock:

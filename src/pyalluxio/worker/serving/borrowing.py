@@ -188,7 +188,7 @@ class _LentBlock:
         self._lent = lent  # None: the block has overflowed
         self._reserved_bytes = 0 if lent is None else lent[0].end
         self._is_asking = False
-        self._checksums = Checksums()
+        self.checksums = Checksums()
 
     async def write(self, data: memoryview) -> None:
         end = self.position + len(data)
@@ -205,7 +205,7 @@ class _LentBlock:
         if self._lent is not None:
             _, disk, descriptor = self._lent
             await disk.transfer(write_all, descriptor, data, self.position)
-            self._checksums.append(data)
+            self.checksums.append(data)
 
     async def _ask_for_room(self, verb: str, wanted_bytes: int) -> None:
         reply = await self._ask(verb, wanted_bytes)
@@ -242,7 +242,7 @@ class _LentBlock:
             self._exchange.close(cancels=False)
 
     async def _ask(self, verb: str, wanted_bytes: int = 0, chunk: bytes = b"") -> Message | None:
-        record = b"" if verb == messages.CHUNK else self._checksums.record()
+        record = b"" if verb == messages.CHUNK else self.checksums.record()
         self._exchange.post(packed(Progress(verb, self.position, wanted_bytes, record)))
         self._is_asking = True
         if chunk:
