@@ -191,7 +191,7 @@ def test_throttled_requests_are_no_stragglers_and_no_outage() -> None:
     async def main() -> None:
         throttle, sent = Throttle(1), Counter[str]()
         limiter = Limiter([throttle])
-        hedged = hedged_requests.HedgedRequests(limiter.request)
+        hedged = hedged_requests.HedgedRequests(limiter.send)
 
         async def head(why: str) -> None:
             async def request() -> None:

@@ -25,6 +25,9 @@ COUNTED_BY_WORKER = "CountedByWorker"
 SIZE_FACTORS = (0.5, 1.0, 2.0, 4.0)
 
 _GOLDEN = 0.6180339887498949  # its multiples spread evenly between 0 and 1
+# Beside reads, workers report the bytes that were written, and their requests to buckets.
+TO_CACHE, TO_STORAGE = "toCache", "toStorage"
+REQUEST_KINDS = ("GET", "HEAD", "LIST", "PUT", "DELETE")
 
 
 class Kind(IntEnum):

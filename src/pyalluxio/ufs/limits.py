@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar
 
 from pyalluxio.errors import ConfigurationError, InvalidArgument
+from pyalluxio.obs.read_counts import REQUEST_KINDS
 from pyalluxio.obs.request_id import current_user
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ _LIMIT_MAX = 1 << 53
 # Of all mounts in this process, by the name of the metric.
 WAITED: Final = "alluxio_ufs_limit_wait_seconds_total"
 TOTALS = {WAITED: 0.0}
+# Requests of this process to buckets, by kind. Retries within a library are not seen.
+REQUESTS = dict.fromkeys(REQUEST_KINDS, 0)
 
 
 class Limits(NamedTuple):
@@ -133,6 +136,11 @@ class Limiter:
         self.is_limited = bool(requests or bandwidth)
         self._requests = requests
         self._bandwidth = bandwidth
+
+    def send(self, kind: str, length_bytes: int = 0) -> Awaitable[None]:
+        """Like `request`, and count it as one of REQUEST_KINDS; any other change of a bucket costs as much as a PUT."""
+        REQUESTS[kind if kind in REQUESTS else "PUT"] += 1
+        return self.request(length_bytes)
 
     async def request(self, length_bytes: int = 0) -> None:
         """Return when a request may be sent that moves so many bytes."""

@@ -1,4 +1,4 @@
-"""`alluxio top`: the current rates of reads by mount, folder, user and worker.
+"""`alluxio top`: the current rates of reads by mount, folder, user and worker, of writes, and of requests.
 
 The leader has only counters. A rate is their difference over the last few seconds: workers report once a second, so the
 difference between two samples that follow each other would jump.
@@ -18,13 +18,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from pyalluxio.cli.forms import TEXT, form_options, show
+from pyalluxio.cli.forms import TEXT, form_options, printable, show
 from pyalluxio.cli.invocation import Invocation
 from pyalluxio.cli.lazy import HELP_NAMES
 from pyalluxio.cli.master_calls import REPORT_GIVES_UP_AFTER_S, master_client, masters_at, patiently
 from pyalluxio.cli.reports.report_cache import ROWS_MAX, TITLES, hit_rate, line, size
 from pyalluxio.client.admin import cache_use
 from pyalluxio.errors import AlluxioError, Status, Unavailable, Unimplemented
+from pyalluxio.obs.read_counts import REQUEST_KINDS, TO_CACHE, TO_STORAGE
 
 if TYPE_CHECKING:
     from pyalluxio.client.masters.master_client import MasterClient
@@ -56,6 +57,8 @@ _ENTER, _LEAVE = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 @click.pass_obj
 def command(invocation: Invocation, interval_s: float, count: int | None, form: str) -> None:
     """Show how fast each mount, top-level folder, user and worker reads, and how much of it the cache serves.
+
+    The first lines also show the cluster's writes, and its requests to buckets by kind.
 
     In a terminal the screen is updated until q or Ctrl-C is pressed. In a pipe, or with --count, the updates follow
     each other. --json and --yaml measure one interval, and end. Rates are averages of the last five seconds.
@@ -151,10 +154,17 @@ def rates(earlier: Mapping[str, Any], later: Mapping[str, Any]) -> Data:
         rows = [{"name": row["name"], **of_row(before.get(row["name"], {}), row)} for row in later[table]]
         return sorted(rows, key=lambda row: (-_activity(row), -(row["cachedBytes"] or 0), row["name"]))
 
+    def of_traffic(names: Sequence[str], digits: int | None) -> Data | None:
+        before, now = earlier["traffic"], later["traffic"]  # empty from an older master
+        return {name: round((now[name] - before[name]) / seconds, digits) for name in names} if now else None
+
     return {
         "seconds": seconds,
         "capacityBytes": later["capacityBytes"],
         "total": of_row(earlier["total"], later["total"]),
+        "writtenBytesPerSecond": of_traffic((TO_CACHE, TO_STORAGE), None),
+        "requestsPerSecond": of_traffic(REQUEST_KINDS, 1),
+        "ageCosts": later["ageCosts"],
         **{table: of_table(table) for table in cache_use.TABLES},
     }
 
@@ -174,8 +184,13 @@ def as_text(update: Mapping[str, Any], lines_max: int | None = None) -> Iterator
         f"from storage {_rate(total['fetchedBytesPerSecond'])}, cache {size(total['cachedBytes'])} of "
         f"{size(update['capacityBytes'])}"
     )
+    yield from (notes := list(_traffic_lines(update)))
     lengths = [len(update[table]) for table in cache_use.TABLES]
-    shares = [ROWS_MAX] * len(lengths) if lines_max is None else _shares(lengths, lines_max - 1 - 2 * len(lengths))
+    shares = (
+        [ROWS_MAX] * len(lengths)
+        if lines_max is None
+        else _shares(lengths, lines_max - 1 - len(notes) - 2 * len(lengths))
+    )
     for table, share in zip(cache_use.TABLES, shares, strict=True):
         rows = update[table]
         yield ""
@@ -184,6 +199,15 @@ def as_text(update: Mapping[str, Any], lines_max: int | None = None) -> Iterator
         for row in rows[:share]:
             speeds = (_rate(row[f"{name}BytesPerSecond"]) for name in ("read", "fetched", "saved"))
             yield line((hit_rate(row["hitRate"]), *speeds, size(row["cachedBytes"])), row["name"])
+
+
+def _traffic_lines(update: Mapping[str, Any]) -> Iterator[str]:
+    if written := update["writtenBytesPerSecond"]:
+        yield f"written   {_rate(written[TO_CACHE])} to the cache, {_rate(written[TO_STORAGE])} to storage"
+    if requests := update["requestsPerSecond"]:
+        yield "requests  " + ", ".join(f"{kind} {rate:,.{int(0 < rate < 10)}f}/s" for kind, rate in requests.items())
+    for cost in update["ageCosts"][:1]:
+        yield f"hits wait for the maximum age in {printable(cost['folder'])}; see alluxio info doctor"
 
 
 def _shares(lengths: Sequence[int], line_count: int) -> list[int]:

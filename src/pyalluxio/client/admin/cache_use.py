@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -50,12 +51,25 @@ def content(figures: cache_use_pb2.CacheUse) -> dict[str, Any]:
             }
             for point in figures.curve
         ],
+        "ageCosts": [age_cost(cost) for cost in figures.ageCosts],
+        "traffic": dict(sorted(figures.traffic.items())),
         **({"shares": quotas.content(figures.shares)} if figures.HasField("shares") else {}),
         **(
             {"pageCache": {"opens": figures.pageCacheOpens, "hitBytes": figures.pageCacheBytes}}
             if figures.pageCacheOpens
             else {}
         ),
+    }
+
+
+def age_cost(cost: cache_use_pb2.AgeCost) -> dict[str, Any]:
+    """Return what the maximum age costs in a folder, with the command that ends it."""
+    option = "--property alluxio.underfs.metadata.max.age=immutable"
+    return {
+        "folder": cost.folder,
+        "requestsPerHour": cost.requestsPerHour,
+        "waitsPerHour": cost.waitsPerHour,
+        "command": f"alluxio fsadmin pathConf add {option} {shlex.quote(cost.folder)}",
     }
 
 

@@ -14,6 +14,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, suppress
+from itertools import islice
 from typing import TypeVar
 
 from msgspec import Struct, field
@@ -26,10 +27,11 @@ from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import EXECUTE, READ
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import ancestors
+from pyalluxio.master.state.inode_tree import ancestors, inode_at
 from pyalluxio.master.state.tx import BLOCKS, INODES, ReadTx, View
 from pyalluxio.obs.exposition import Samples
 from pyalluxio.obs.read_counts import ReadCounts
+from pyalluxio.ufs.limits import REQUESTS
 from pyalluxio.wire.gen import cache_use_pb2 as pb
 from pyalluxio.wire.gen.quota_pb2 import QuotaReport
 
@@ -44,6 +46,7 @@ HURRIED_PAUSE_S, PAUSE_S = 0.004, 0.06
 CENSUS_WAIT_S = 2.0
 CENSUS_KEYS_MAX, CENSUS_KEYS_KEPT = 10_000, 500
 FOLDERS_KNOWN_MAX = 20_000
+AGE_COSTS_MAX = 5
 _INT64_MAX = (1 << 63) - 1
 
 
@@ -122,6 +125,7 @@ class CacheUse:
         # Returns the quotas that a reader may see, given whether it may see paths at all: see `shares`.
         self.shares_of: Callable[[ReadContext, bool, Callable[[str], str | None]], QuotaReport | None]
         self.shares_of = lambda *arguments: None
+        self.age_costs_of: Callable[[ReadContext], list[tuple[str, int, int]]] = lambda context: []
         self._blocks = blocks
         self._view = view
         self._version = version
@@ -239,6 +243,15 @@ class CacheUse:
         with view() as context:
             return self.figures(context, omits_retired=request.omitsRetired)
 
+    def age_costs(self, context: ReadContext) -> list[pb.AgeCost]:
+        """Return the folders in which readers wait most for the maximum age, among those that the user may see."""
+        shown = (
+            pb.AgeCost(folder=path, requestsPerHour=requests, waitsPerHour=waits)
+            for path, requests, waits in self.age_costs_of(context)
+            if (folder := inode_at(context.tx, path)) is not None and listed_path(context, folder)
+        )
+        return list(islice(shown, AGE_COSTS_MAX))
+
     def figures(
         self, context: ReadContext, *, shows_paths: bool = True, omits_retired: bool = False, names_users: bool = False
     ) -> pb.CacheUse:
@@ -265,6 +278,8 @@ class CacheUse:
             shares=self.shares_of(context, shows_paths, shown_user),
             pageCacheOpens=min(reads.page_cache_opens, _INT64_MAX),
             pageCacheBytes=min(reads.page_cache_bytes, _INT64_MAX),
+            traffic={name: min(count + REQUESTS.get(name, 0), _INT64_MAX) for name, count in reads.traffic.items()},
+            ageCosts=self.age_costs(context) if shows_paths else (),
         )
 
         def rows(

@@ -24,7 +24,10 @@ from pyalluxio.obs.read_counts import (
     NAME_CHARS_MAX,
     OTHER_USER,
     PAGE_CACHE_ROWS_MAX,
+    REQUEST_KINDS,
     SIZE_FACTORS,
+    TO_CACHE,
+    TO_STORAGE,
     USERS_MAX,
     Kind,
     ReadCounts,
@@ -164,6 +167,7 @@ class ClusterReads:
     def clear(self, now_ms: int) -> None:
         self.since_ms = self._aged_ms = now_ms
         self.total = Use()
+        self.traffic = dict.fromkeys((TO_CACHE, TO_STORAGE, *REQUEST_KINDS), 0)
         self.page_cache_opens = self.page_cache_bytes = 0
         self.mounts: UseTable[int] = UseTable(ROWS_MAX)
         self.folders: UseTable[int] = UseTable(ROWS_MAX)
@@ -186,6 +190,9 @@ class ClusterReads:
         self._batch_numbers[session] = batch.number
         if len(self._batch_numbers) > SESSIONS_MAX:
             del self._batch_numbers[next(iter(self._batch_numbers))]
+        for name, count in batch.traffic.items():
+            if name in self.traffic and count > 0:
+                self.traffic[name] += count
         users: defaultdict[str, Use] = defaultdict(Use)
         for files in batch.files:
             user, kind, sum_bytes = files.user, files.kind, 0

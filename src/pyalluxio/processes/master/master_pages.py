@@ -201,6 +201,7 @@ class MasterPages:
             hiding = list(filter(None, (tx.get(INODES, inode_id) for inode_id in hiding_ids)))
             hiding_paths = sorted(filter(None, map(Listed(context).path_of, hiding[:LOST_EXAMPLES_MAX])))
             has_open_mounts = is_serving and is_open_by_default(context)
+            age_costs = master.cache_use.age_costs(context) if is_serving else []
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
         if is_serving:
             master.metrics.refresh(now_ms)
@@ -243,6 +244,7 @@ class MasterPages:
             reverted_count=len(master.lost_files.lost_versions),
             lost_version_paths=version_paths,
             has_open_mounts=has_open_mounts,
+            age_costs=[cache_use.age_cost(cost) for cost in age_costs],
             journal_disk=disk,
             storage_types={
                 mount.mount_id: master.file_system.under_storages.type_of(mount.mount_id) for mount in mounts

@@ -105,7 +105,7 @@ class AzureObjects(ObstoreObjects):
         self, method: str, key: str, headers: Mapping[str, str] | None = None, **query: str
     ) -> Mapping[str, str] | None:
         """Return the headers of the reply; None if there is no such blob."""
-        await self.limiter.request()
+        await self.limiter.send(method)
         try:
             return await self._call(self._requests.ask(method, key, headers, **query), key)
         except UfsFileDoesNotExist:
@@ -225,7 +225,7 @@ class AzureObjects(ObstoreObjects):
         self, key: str, body: BinaryIO, headers: Mapping[str, str], query: Mapping[str, str]
     ) -> Mapping[str, str]:
         wait_s = upload_timeout_s(min(int(headers["Content-Length"]), UNSENT_BYTES_MAX), self._read_timeout_s)
-        await self.limiter.request(int(headers["Content-Length"]))
+        await self.limiter.send("PUT", int(headers["Content-Length"]))
         return await self._call(self._requests.upload(key, body, headers, query, wait_s), key)
 
     async def checksums(self, key: str) -> UfsChecksums | None:
@@ -247,7 +247,7 @@ class AzureObjects(ObstoreObjects):
     async def _tags(self, key: str) -> dict[str, str] | None:
         """Return the index tags of a blob; None if the account has none, or the credentials may not read them."""
         try:
-            await self.limiter.request()
+            await self.limiter.send("GET")
             return tags_in(await self._call(self._requests.tags(key), key))
         except (UfsFileDoesNotExist, *REFUSALS) as error:
             log.debug("The tags of %s are unknown: %s", key, error)
@@ -255,7 +255,7 @@ class AzureObjects(ObstoreObjects):
 
     async def set_tags(self, key: str, tags: Mapping[str, str]) -> None:
         document = f'<?xml version="1.0" encoding="utf-8"?><Tags>{tag_set(tags)}</Tags>'.encode()
-        await self.limiter.request()
+        await self.limiter.send("PUT")
         await self._call(self._requests.tags(key, document), key)
 
     # --- copies ----------------------------------------------------------------------------------------------------
@@ -288,7 +288,7 @@ class AzureObjects(ObstoreObjects):
             raise error_of(Cause.ARCHIVED, self._place, f"{self._place.bucket}/{source}")
         if tier and about.get("x-ms-access-tier-inferred") != "true":
             headers["x-ms-access-tier"] = tier
-        await self.limiter.request()
+        await self.limiter.send("PUT")
         try:
             if self._requests.encryption:  # such blobs need another kind of copy
                 await obstore.copy_async(await self._store(), source, target, overwrite=overwrite)

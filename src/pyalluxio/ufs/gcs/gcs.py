@@ -96,14 +96,14 @@ class GcsObjects(ObstoreObjects):
                 return
 
     async def _send_accepting_gzip(self, method: str, key: str, byte_range: str) -> tuple[Mapping[str, str], Any]:
-        await self.limiter.request()
+        await self.limiter.send(method)
         headers = ACCEPT_GZIP | ({"Range": byte_range} if byte_range else {})
         is_head = method == "HEAD"
         reply = await self._keys.send(method, key, headers=headers, preload_content=is_head, decode_content=False)
         return {name.lower(): text for name, text in reply.headers.items()}, reply
 
     async def checksums(self, key: str) -> UfsChecksums | None:
-        await self.limiter.request()
+        await self.limiter.send("HEAD")
         return await self._keys.checksums(key)
 
     async def put(
@@ -146,8 +146,8 @@ class GcsObjects(ObstoreObjects):
     async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
         if not overwrite:  # other servers with this interface ignore the condition of a copy
             await self.compare(target, ABSENT)
-        for _ in ("HEAD", "PUT"):
-            await self.limiter.request()
+        for method in ("HEAD", "PUT"):
+            await self.limiter.send(method)
         await self._keys.copy(source, target, overwrite=overwrite)
 
     async def close(self) -> None:

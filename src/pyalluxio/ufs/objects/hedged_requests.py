@@ -38,12 +38,13 @@ class Kind(NamedTuple):
     name: str
     least_s: float
     is_request: bool = True
+    method: str = "GET"
 
 
 # Until the head of the answer has arrived.
-HEAD, GET, FIRST_KEY = Kind("head", 0.3), Kind("get", 0.3), Kind("first key", 0.3)
+HEAD, GET, FIRST_KEY = Kind("head", 0.3, method="HEAD"), Kind("get", 0.3), Kind("first key", 0.3, method="LIST")
 # A listing takes as long as it has keys, which is not known before.
-LISTING = Kind("listing", 3.0)
+LISTING = Kind("listing", 3.0, method="LIST")
 
 
 def listing(page_max: int) -> Kind:
@@ -59,10 +60,10 @@ def body(size_bytes: int) -> Kind:
 class HedgedRequests:
     """The requests to one bucket.
 
-    admit  returns when a request for so many bytes may be sent
+    admit  returns when a request with a method, for so many bytes, may be sent
     """
 
-    def __init__(self, admit: Callable[[int], Awaitable[None]] = UNLIMITED.request) -> None:
+    def __init__(self, admit: Callable[[str, int], Awaitable[None]] = UNLIMITED.send) -> None:
         self._admit = admit
         self.is_enabled = True
         self.hedges = Hedges()
@@ -79,11 +80,11 @@ class HedgedRequests:
         """Return the result of `request`, or that of `hedge` if it is late; by default that is the same request."""
 
         async def again() -> T:
-            await self._admit(0)  # only one of the two bodies is read
+            await self._admit(kind.method, 0)  # only one of the two bodies is read
             return await request()
 
         if kind.is_request:
-            await self._admit(length_bytes)
+            await self._admit(kind.method, length_bytes)
         if not self.is_enabled:
             return await request()
         try:

@@ -93,7 +93,7 @@ class ObstoreObjects(Objects):
         self._unusual_keys: UnusualKeys | None = None
         self._tokens: Tokens | None = None
         self._md5_check = Md5Check(place.bucket)
-        self.hedged = hedged_requests.HedgedRequests(lambda length_bytes: self.limiter.request(length_bytes))
+        self.hedged = hedged_requests.HedgedRequests(lambda kind, length_bytes: self.limiter.send(kind, length_bytes))
 
     async def _store(self) -> Any:
         """Return obstore's store, opened at first use: that reads certificates, and may request credentials."""
@@ -264,7 +264,7 @@ class ObstoreObjects(Objects):
         if condition is not None:
             return await self._put_if(key, data, condition, self._options_for(attributes))
         store = await self._store_for(len(data))
-        await self.limiter.request(len(data))
+        await self.limiter.send("PUT", len(data))
         putting = obstore.put_async(store, key, data, use_multipart=False, **self._options_for(attributes))
         result = await self._call(putting, key)
         return _hash(result["e_tag"])
@@ -296,7 +296,7 @@ class ObstoreObjects(Objects):
         while True:
             try:
                 mode = await self._mode(key, condition)
-                await self.limiter.request(len(data))
+                await self.limiter.send("PUT", len(data))
                 async with asyncio.timeout(upload_timeout_s(len(data))):
                     putting = obstore.put_async(store, key, data, mode=mode, use_multipart=False, **options)
                     result = await self._call(putting, key)
@@ -350,7 +350,7 @@ class ObstoreObjects(Objects):
         return None
 
     async def _copy_path(self, source: Stored, target: str, *, overwrite: bool) -> None:
-        await self.limiter.request()
+        await self.limiter.send("PUT")
         await self._call(obstore.copy_async(await self._store(), source.key, target, overwrite=overwrite), source.key)
 
     async def delete(self, keys: Sequence[str]) -> None:
@@ -363,7 +363,7 @@ class ObstoreObjects(Objects):
                 await self._delete(key)
 
     async def _delete(self, key: str) -> None:
-        await self.limiter.request()
+        await self.limiter.send("DELETE")
         with contextlib.suppress(UfsFileDoesNotExist):
             await self._call(obstore.delete_async(await self._store(), key), key)
 
@@ -523,7 +523,7 @@ class _Writer(UfsWriter):
 
     async def _send(self, file: Any, parts: UploadBuffer, *, is_last: bool) -> None:
         for begin in range(0, parts.length, PART_BYTES):
-            await self._objects.limiter.request(min(PART_BYTES, parts.length - begin))
+            await self._objects.limiter.send("PUT", min(PART_BYTES, parts.length - begin))
         async with parts.loaded() as data:
             await self._objects._call(file.write(data), self._key)
             await self._objects._call(file.close() if is_last else file.write(b""), self._key)

@@ -189,7 +189,7 @@ class S3Objects(ObstoreObjects):
             return await self.hedged.send(hedged_requests.HEAD, request)
         if operation in ("list_objects", "list_objects_v2"):
             return await self.hedged.send(hedged_requests.listing(arguments.get("MaxKeys", 0)), request)
-        await self.limiter.request(_length_of(arguments.get("Body", b"")))
+        await self.limiter.send(operation.partition("_")[0].upper(), _length_of(arguments.get("Body", b"")))
         return await request()
 
     async def _explained(self, error: Exception, key: str) -> Exception:
@@ -324,7 +324,7 @@ class S3Objects(ObstoreObjects):
                 found = _headed(key, reply)
                 return found, body.read() if found.length_bytes <= length_max else None, reply
 
-        await self.limiter.request(1)
+        await self.limiter.send("GET", 1)
         try:
             found, content, reply = await self._with_connection(
                 lambda connection: in_thread(self._threads, functools.partial(get, connection))

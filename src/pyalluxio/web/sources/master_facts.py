@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
+from typing import Any
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -95,6 +96,7 @@ class MasterFacts(Struct, frozen=True):
     reverted_count: int = 0
     lost_version_paths: Sequence[str] = ()
     has_open_mounts: bool = False
+    age_costs: Sequence[Mapping[str, Any]] = ()  # see `client.admin.cache_use.age_cost`
     journal_disk: JournalDisk | None = None
     storage_types: Mapping[int, str] = field(default_factory=dict)
     configured_ms: int = 0

@@ -61,6 +61,7 @@ class HitsView(Struct, frozen=True):
     shares: tuple[ShareRow, ...] = ()
     pins: str = ""
     page_cache: str = ""
+    age_costs: tuple[Mapping[str, Any], ...] = ()
 
 
 def hits(use: Mapping[str, Any]) -> HitsView:
@@ -99,6 +100,7 @@ def hits(use: Mapping[str, Any]) -> HitsView:
         shares=tuple(map(_share_row, use["shares"]["quotas"])) if "shares" in use else (),
         pins=_pins(use["shares"]) if "shares" in use else "",
         page_cache=_page_cache(use["pageCache"]) if "pageCache" in use else "",
+        age_costs=tuple(use["ageCosts"]),
     )
 
 

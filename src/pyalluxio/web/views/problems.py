@@ -174,6 +174,12 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         text = f"{facts.stuck_calls:,} {wait} for more than {STUCK_S:.0f} s."
         fix = "The leader's page Calls shows what each call waits for."
         yield Problem("stuck-calls", WARNING, text, fix, link="/calls")
+    if facts.age_costs:
+        folders = [f"{cost['folder']} ({cost['requestsPerHour']:,} requests an hour)" for cost in facts.age_costs]
+        worst = facts.age_costs[0]
+        text = f"Readers wait while files that have reached their maximum age are checked, in {_named(folders)}."
+        fix = f"If no other program adds, replaces or deletes files in {worst['folder']}, run: {worst['command']}"
+        yield Problem("hits-wait", WARNING, text, fix, link="/hits")
     if facts.persists_fail:
         text = "Recently files could not be written to the under storage; this is retried."
         fix = 'The leader\'s page "To be persisted" has the errors.'

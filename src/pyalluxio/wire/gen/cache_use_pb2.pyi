@@ -20,16 +20,25 @@ class FileBytes(_message.Message):
     def __init__(self, user: _Optional[str] = ..., kind: _Optional[int] = ..., fileIds: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ReadBatch(_message.Message):
-    __slots__ = ("number", "files", "simulatedBytes", "simulatedMisses")
+    __slots__ = ("number", "files", "simulatedBytes", "simulatedMisses", "traffic")
+    class TrafficEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
     SIMULATEDBYTES_FIELD_NUMBER: _ClassVar[int]
     SIMULATEDMISSES_FIELD_NUMBER: _ClassVar[int]
+    TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     number: int
     files: _containers.RepeatedCompositeFieldContainer[FileBytes]
     simulatedBytes: float
     simulatedMisses: _containers.RepeatedScalarFieldContainer[float]
-    def __init__(self, number: _Optional[int] = ..., files: _Optional[_Iterable[_Union[FileBytes, _Mapping]]] = ..., simulatedBytes: _Optional[float] = ..., simulatedMisses: _Optional[_Iterable[float]] = ...) -> None: ...
+    traffic: _containers.ScalarMap[str, int]
+    def __init__(self, number: _Optional[int] = ..., files: _Optional[_Iterable[_Union[FileBytes, _Mapping]]] = ..., simulatedBytes: _Optional[float] = ..., simulatedMisses: _Optional[_Iterable[float]] = ..., traffic: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class PageCacheHits(_message.Message):
     __slots__ = ("opens", "fileIds", "counts")
@@ -71,8 +80,25 @@ class CurvePoint(_message.Message):
     hitRate: float
     def __init__(self, sizeFactor: _Optional[float] = ..., hitRate: _Optional[float] = ...) -> None: ...
 
+class AgeCost(_message.Message):
+    __slots__ = ("folder", "requestsPerHour", "waitsPerHour")
+    FOLDER_FIELD_NUMBER: _ClassVar[int]
+    REQUESTSPERHOUR_FIELD_NUMBER: _ClassVar[int]
+    WAITSPERHOUR_FIELD_NUMBER: _ClassVar[int]
+    folder: str
+    requestsPerHour: int
+    waitsPerHour: int
+    def __init__(self, folder: _Optional[str] = ..., requestsPerHour: _Optional[int] = ..., waitsPerHour: _Optional[int] = ...) -> None: ...
+
 class CacheUse(_message.Message):
-    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares", "pageCacheOpens", "pageCacheBytes")
+    __slots__ = ("sinceMs", "nowMs", "censusMs", "capacityBytes", "total", "mounts", "folders", "users", "workers", "curve", "shares", "pageCacheOpens", "pageCacheBytes", "traffic", "ageCosts")
+    class TrafficEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     SINCEMS_FIELD_NUMBER: _ClassVar[int]
     NOWMS_FIELD_NUMBER: _ClassVar[int]
     CENSUSMS_FIELD_NUMBER: _ClassVar[int]
@@ -86,6 +112,8 @@ class CacheUse(_message.Message):
     SHARES_FIELD_NUMBER: _ClassVar[int]
     PAGECACHEOPENS_FIELD_NUMBER: _ClassVar[int]
     PAGECACHEBYTES_FIELD_NUMBER: _ClassVar[int]
+    TRAFFIC_FIELD_NUMBER: _ClassVar[int]
+    AGECOSTS_FIELD_NUMBER: _ClassVar[int]
     sinceMs: int
     nowMs: int
     censusMs: int
@@ -99,4 +127,6 @@ class CacheUse(_message.Message):
     shares: _quota_pb2.QuotaReport
     pageCacheOpens: int
     pageCacheBytes: int
-    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ..., pageCacheOpens: _Optional[int] = ..., pageCacheBytes: _Optional[int] = ...) -> None: ...
+    traffic: _containers.ScalarMap[str, int]
+    ageCosts: _containers.RepeatedCompositeFieldContainer[AgeCost]
+    def __init__(self, sinceMs: _Optional[int] = ..., nowMs: _Optional[int] = ..., censusMs: _Optional[int] = ..., capacityBytes: _Optional[int] = ..., total: _Optional[_Union[UseRow, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., folders: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., users: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., workers: _Optional[_Iterable[_Union[UseRow, _Mapping]]] = ..., curve: _Optional[_Iterable[_Union[CurvePoint, _Mapping]]] = ..., shares: _Optional[_Union[_quota_pb2.QuotaReport, _Mapping]] = ..., pageCacheOpens: _Optional[int] = ..., pageCacheBytes: _Optional[int] = ..., traffic: _Optional[_Mapping[str, int]] = ..., ageCosts: _Optional[_Iterable[_Union[AgeCost, _Mapping]]] = ...) -> None: ...

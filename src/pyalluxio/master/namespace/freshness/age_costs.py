@@ -13,28 +13,23 @@ from msgspec import Struct
 from pyalluxio import path as paths
 
 MINUTES = 10
+WAITS_MIN = 100  # fewer are the start of a busy tree, or a few files that are polled
 DATA_SETS_MAX = 1000  # in each minute
 
 
 class AgeCost(Struct, gc=False):
-    """Since `began_s`: requests to the storage, calls that waited for one, and paths that were found changed."""
+    """Since `began_s`: requests to the storage, and calls that waited for one."""
 
     folder: str
     began_s: float
     requests: int = 0
     waits: int = 0
-    changes: int = 0
 
-    def add(self, folder: str, requests: int, waits: int, changes: int) -> None:
+    def add(self, folder: str, requests: int, waits: int) -> None:
         while folder != self.folder and not paths.has_prefix(folder, self.folder):
             self.folder = paths.parent(self.folder)
         self.requests += requests
         self.waits += waits
-        self.changes += changes
-
-    def hourly(self, count: int, now_s: float) -> int:
-        """Return a count as a rate. A burst counts as a whole minute."""
-        return round(count * 3600 / max(60.0, now_s - self.began_s))
 
 
 class AgeCosts:
@@ -43,7 +38,7 @@ class AgeCosts:
     def __init__(self) -> None:
         self._minutes: deque[tuple[float, dict[str, AgeCost]]] = deque(maxlen=MINUTES)
 
-    def add(self, folder: str, origin: str, now_s: float, requests: int, waits: int, changes: int) -> None:
+    def add(self, folder: str, origin: str, now_s: float, requests: int, waits: int) -> None:
         """Count work for files in a folder, whose age is set at or above `origin`."""
         if not self._minutes or now_s >= self._minutes[-1][0] + 60:
             self._minutes.append((now_s, {}))
@@ -52,13 +47,18 @@ class AgeCosts:
         if data_set not in costs:
             data_set = data_set if len(costs) < DATA_SETS_MAX else origin
             costs.setdefault(data_set, AgeCost(folder, now_s))
-        costs[data_set].add(folder, requests, waits, changes)
+        costs[data_set].add(folder, requests, waits)
 
-    def recent(self, now_s: float) -> list[AgeCost]:
-        """Return the data sets in which calls have waited, those with the most waits first."""
+    def recent(self, now_s: float) -> list[tuple[str, int, int]]:
+        """Return folder, requests an hour and waits an hour of the data sets with many waits, the worst first."""
         sums: dict[str, AgeCost] = {}
         for began_s, costs in self._minutes:
             for data_set, cost in costs.items() if now_s < began_s + 60 * MINUTES else ():
                 total = sums.setdefault(data_set, AgeCost(cost.folder, cost.began_s))
-                total.add(cost.folder, cost.requests, cost.waits, cost.changes)
-        return sorted((cost for cost in sums.values() if cost.waits), key=lambda cost: -cost.waits)
+                total.add(cost.folder, cost.requests, cost.waits)
+        rates = []
+        for cost in sums.values():
+            if cost.waits >= WAITS_MIN:
+                hours = max(60.0, now_s - cost.began_s) / 3600  # a burst counts as a whole minute
+                rates.append((cost.folder, round(cost.requests / hours), round(cost.waits / hours)))
+        return sorted(rates, key=lambda rate: -rate[2])

@@ -57,8 +57,7 @@ PROBES_MAX = 32  # missing names in one folder, within the age of listings, that
 class RevalidationCounts(Struct):
     """Since the process started.
 
-    checks       single paths that calls had to wait for
-    by_workers   single files that workers have confirmed
+    checks       single paths that calls had to wait for, or that workers have checked
     listings     listings, or parts of them, that calls had to wait for
     ahead_pages  pages of busy trees, and of folders with many lookups, that were listed in the background
     shared       calls that used the request of another call
@@ -67,7 +66,6 @@ class RevalidationCounts(Struct):
     """
 
     checks: int = 0
-    by_workers: int = 0
     listings: int = 0
     ahead_pages: int = 0
     shared: int = 0
@@ -133,7 +131,7 @@ class Revalidation:
     def reset(self) -> None:
         """Forget everything."""
         self.busy = BusyTrees(self._is_uniform)
-        self.costs = AgeCosts()
+        self._costs = AgeCosts()
         self._rules: MaxAges | None = None
         self._flights: dict[Hashable, _Flight] = {}
         self._sweeps: dict[str, asyncio.Event] = {}  # by directory; set and replaced after each page
@@ -222,16 +220,21 @@ class Revalidation:
         rules, now_s = self._rules_of(context), self.now_s()
         for path, asked_s, has_waited in checks:
             ages, top = rules.at(path)
-            self.counts.by_workers += 1
+            self.counts.checks += 1
             if not ages.is_interval:
                 self._charge(paths.parent(path), requests=1, waits=has_waited)
                 self._use(path, top, ages, now_s, self._times.confirmed_s(path, top))
             self._times.checked(path, min(asked_s, now_s))
 
-    def _charge(self, folder: str, *, requests: int = 0, waits: int = 0, changes: int = 0) -> None:
+    def _charge(self, folder: str, *, requests: int = 0, waits: int = 0) -> None:
         if self._rules is not None:
             now_s = self._master.clock.monotonic_s()
-            self.costs.add(folder, self._rules.origin(folder), now_s, requests, waits, changes)
+            self._costs.add(folder, self._rules.origin(folder), now_s, requests, waits)
+
+    def age_costs(self, context: ReadContext) -> list[tuple[str, int, int]]:
+        """Return `AgeCosts.recent`, without the folders whose files no longer expire."""
+        costs = self._costs.recent(self._master.clock.monotonic_s())
+        return [cost for cost in costs if self._rules_of(context).at(cost[0])[0].known_s < math.inf]
 
     def fresh_until(self, context: ReadContext, path: str) -> tuple[Ages, float | None]:
         """Return the ages of a known path, and until when its status is young enough, which may be in the past.
