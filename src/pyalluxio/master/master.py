@@ -24,6 +24,7 @@ from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.clock import Clock
 from pyalluxio.master.cluster.cache_use import CacheUse
 from pyalluxio.master.cluster.cluster_metrics import ClusterMetrics
+from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.master.cluster.masters import Masters
 from pyalluxio.master.cluster.shares import Shares
 from pyalluxio.master.cluster.takeovers import Takeovers
@@ -251,6 +252,8 @@ class Master:
             self.file_system.under_storages.of_mount,
         )
         self.metadata = Metadata(self.file_system, conf, self._look_ups.owner_of)
+        self.cache_use.age_costs_of = self.metadata.revalidation.age_costs
+        self.evidence = EvidenceMessages(self.metadata.revalidation.inheritance, store.read, clock.monotonic_s)
         self.leases = self._supply_of_leases()
         self.watched_paths = WatchedPaths(self.file_system, self.metadata, conf)
         self.overflowed = OverflowedBlocks(self.file_system)
@@ -399,6 +402,7 @@ class Master:
         self.file_system.is_serving = False
         self._serving.clear()
         self.block_master.lost_leadership()
+        self.metadata.revalidation.inheritance.clear(self.clock.monotonic_s())
         reason = self.pipeline.not_leading()
         self.recalls.step_down(reason)
         self.leases.reset()
@@ -497,6 +501,7 @@ class Master:
         self.shares.state_replaced()
         self._spawn(self.pinned_files.read(), "pinned-files", self._tasks)
         self.metadata.reset()
+        self.metadata.revalidation.inheritance.clear(self.clock.monotonic_s())
         self.block_master.state_replaced()
         # Mounts may have other targets now; each is opened again at its first use.
         await self.file_system.under_storages.close()

@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import NotFound, ResourceExhausted
 from pyalluxio.master.cluster.config_report import Reported, ServerConfiguration, reported_properties
+from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 
@@ -152,8 +153,9 @@ class Masters:
 class MetaMasterMasterService:
     """`alluxio.grpc.meta.MetaMasterMasterService`; official standbys call it too."""
 
-    def __init__(self, masters: Masters, now_ms: Callable[[], int]) -> None:
+    def __init__(self, masters: Masters, now_ms: Callable[[], int], evidence: EvidenceMessages | None = None) -> None:
         self._masters = masters
+        self._evidence = evidence
         self._now_ms = now_ms
 
     def get_master_id(self, request: pb.GetMasterIdPRequest, call: Call) -> pb.GetMasterIdPResponse:
@@ -165,6 +167,11 @@ class MetaMasterMasterService:
         return pb.RegisterMasterPResponse()
 
     def master_heartbeat(self, request: pb.MasterHeartbeatPRequest, call: Call) -> pb.MasterHeartbeatPResponse:
+        evidence = None
+        if self._evidence is not None and request.HasField("evidenceAfter"):
+            evidence = self._evidence.after(request.evidenceAfter)
+            if not request.HasField("masterId"):  # a further batch, which must not shorten the standby's interval
+                return pb.MasterHeartbeatPResponse(evidence=evidence)
         is_known = self._masters.heartbeat(request.masterId, self._now_ms())
         command = pb.MetaCommand.MetaCommand_Nothing if is_known else pb.MetaCommand.MetaCommand_Register
-        return pb.MasterHeartbeatPResponse(command=command)
+        return pb.MasterHeartbeatPResponse(command=command, evidence=evidence)

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from pyalluxio.errors import AlluxioError, NoLeader
+from pyalluxio.master.cluster.evidence_messages import EvidenceMessages
 from pyalluxio.wire.client.channel import Channel
 from pyalluxio.wire.gen import meta_master_pb2 as pb
 from pyalluxio.wire.gen.common_pb2 import ConfigProperty, NetAddress
@@ -22,6 +23,7 @@ INTERVAL_S = 3.0
 # A new leader is found before it serves; without this, its reports would lack this master for a whole interval.
 RETRY_S = 0.5
 CALL_TIMEOUT_S = 5.0
+BATCHES_MAX = 40  # of evidence, in one report
 _GET_ID, _REGISTER, _HEARTBEAT = (
     method(SERVICE, name) for name in ("GetMasterId", "RegisterMaster", "MasterHeartbeat")
 )
@@ -62,6 +64,7 @@ class StandbyReport:
         stands_by: Callable[[], bool],
         *,
         interval_s: float = INTERVAL_S,
+        evidence: EvidenceMessages | None = None,
     ) -> None:
         """stands_by   whether another master is known to lead"""
         self._identity = identity
@@ -69,6 +72,8 @@ class StandbyReport:
         self._open_channel = open_channel
         self._stands_by = stands_by
         self._interval_s = interval_s
+        self._evidence = evidence
+        self._evidence_after = 0
         self._changed = asyncio.Event()
         self._channel: Channel | None = None
         self._leader = ""
@@ -118,9 +123,23 @@ class StandbyReport:
             self._leader, self._channel = leader, self._open_channel(leader)
         if self._master_id is None:
             await self._register()
-        answer = await self._call(_HEARTBEAT, pb.MasterHeartbeatPRequest(masterId=self._master_id))
+        answer = await self._heartbeat(self._master_id)
         if answer.command == pb.MetaCommand.MetaCommand_Register:
             await self._register()
+        for _ in range(BATCHES_MAX):
+            if not answer.evidence.hasMore:
+                break
+            answer = await self._heartbeat(None)
+
+    async def _heartbeat(self, master_id: int | None) -> Any:
+        request = pb.MasterHeartbeatPRequest(masterId=master_id)
+        if self._evidence is None:
+            return await self._call(_HEARTBEAT, request)
+        request.evidenceAfter, sent_s = self._evidence_after, self._evidence.now_s()
+        answer = await self._call(_HEARTBEAT, request)
+        self._evidence.take(answer.evidence, sent_s)
+        self._evidence_after = answer.evidence.position
+        return answer
 
     async def _register(self) -> None:
         identity = self._identity
@@ -133,7 +152,7 @@ class StandbyReport:
             configs=identity.configuration(),
         )
         await self._call(_REGISTER, pb.RegisterMasterPRequest(masterId=answer.masterId, options=options))
-        self._master_id = answer.masterId
+        self._master_id, self._evidence_after = answer.masterId, 0
 
     def _call(self, rpc: Any, request: Any) -> Awaitable[Any]:
         assert self._channel is not None

@@ -142,6 +142,7 @@ class Pipeline:
         self._gate = gate
         self._on_commit = on_commit
         self.on_own_entries: Callable[[Sequence[Entry]], None] = lambda entries: None  # in the step of their commit
+        self.on_other_entry: Callable[[Entry], None] = lambda entry: None  # applied from the journal
         self._on_fatal = on_fatal
         self._on_leading = on_leading
         self._monotonic_s = monotonic_s
@@ -710,6 +711,7 @@ class Pipeline:
                     # A Java leader may repeat a sequence number.
                     if sequence >= next_sequence and not isinstance(inner, PrimacyMarker):
                         effects += apply(tx, sequence, inner)
+                        self.on_other_entry(inner)
                         next_sequence = sequence + 1
             self._write_applied(tx, entry)
             changed = tx.commit()

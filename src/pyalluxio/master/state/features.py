@@ -48,6 +48,8 @@ class Feature(Enum):
     PUBLICATIONS = (4, "writes to an under storage are journaled until their outcome is settled")
     # An older leader would change files without recalling them.
     LEASES = (4, "workers answer for paths under leases")
+    # An older leader would not tell them when a path is declared stale.
+    INHERITED_AGES = (5, "standbys know when the storage has confirmed a path")
     SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
 

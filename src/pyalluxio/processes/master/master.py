@@ -442,6 +442,7 @@ class MasterProcess:
             lambda address: Channel(address, options),
             lambda: master.pipeline.stands_by,
             interval_s=conf.duration_ms(key) / 1000 if conf.is_set_by_user(key) else REPORT_INTERVAL_S,
+            evidence=master.evidence,
         )
 
     def _options_to_masters(self, user: str) -> ChannelOptions:

@@ -166,6 +166,7 @@ def handlers(parts: Parts) -> list[Handler]:
     of_meta = handlers_of(meta_service.SERVICE, meta)
     auth = AuthService(master.file_system, parts.credentials.judge, conf.duration_ms(LIFETIME_MAX), stop_journal_to)
     limits = StorageLimitService(master.file_system, lambda: len(blocks.registry.in_state(WorkerState.LIVE)))
+    evidence = None if masters_allowed is None else master.evidence  # it names paths, and so is only for a quorum
     of_the_leader = [
         *of_workers(fetched_object_service.SERVICE, fetched_object_service.FetchedObjectService(files)),
         *of_workers(storage_limit_service.SERVICE, limits),
@@ -176,7 +177,7 @@ def handlers(parts: Parts) -> list[Handler]:
         *handlers_of(configuration_service.SERVICE, configuration, open_rpcs=configuration_service.OPEN_RPCS),
         *(handler for handler in of_meta if handler.method.name not in OF_EVERY_MASTER),
         *handlers_of(meta_service.PROXY_SERVICE, MetaMasterProxyService(proxies, clock.now_ms)),
-        *of_masters(masters.SERVICE, MetaMasterMasterService(master.masters, clock.now_ms)),
+        *of_masters(masters.SERVICE, MetaMasterMasterService(master.masters, clock.now_ms, evidence)),
         *handlers_of(metrics_service.SERVICE, metrics),
         *handlers_of(job_service.SERVICE, jobs),
         *handlers_of(quota_service.SERVICE, QuotaService(master.file_system, master.shares)),

@@ -1,4 +1,5 @@
 from pyalluxio.wire.gen import common_pb2 as _common_pb2
+from pyalluxio.wire.gen import evidence_pb2 as _evidence_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
@@ -445,18 +446,22 @@ class MasterHeartbeatPOptions(_message.Message):
     def __init__(self, lastCheckpointTime: _Optional[int] = ..., journalEntriesSinceCheckpoint: _Optional[int] = ...) -> None: ...
 
 class MasterHeartbeatPRequest(_message.Message):
-    __slots__ = ("masterId", "options")
+    __slots__ = ("masterId", "options", "evidenceAfter")
     MASTERID_FIELD_NUMBER: _ClassVar[int]
     OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    EVIDENCEAFTER_FIELD_NUMBER: _ClassVar[int]
     masterId: int
     options: MasterHeartbeatPOptions
-    def __init__(self, masterId: _Optional[int] = ..., options: _Optional[_Union[MasterHeartbeatPOptions, _Mapping]] = ...) -> None: ...
+    evidenceAfter: int
+    def __init__(self, masterId: _Optional[int] = ..., options: _Optional[_Union[MasterHeartbeatPOptions, _Mapping]] = ..., evidenceAfter: _Optional[int] = ...) -> None: ...
 
 class MasterHeartbeatPResponse(_message.Message):
-    __slots__ = ("command",)
+    __slots__ = ("command", "evidence")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
+    EVIDENCE_FIELD_NUMBER: _ClassVar[int]
     command: MetaCommand
-    def __init__(self, command: _Optional[_Union[MetaCommand, str]] = ...) -> None: ...
+    evidence: _evidence_pb2.EvidenceBatch
+    def __init__(self, command: _Optional[_Union[MetaCommand, str]] = ..., evidence: _Optional[_Union[_evidence_pb2.EvidenceBatch, _Mapping]] = ...) -> None: ...
 
 class UpdateConfigurationPRequest(_message.Message):
     __slots__ = ("properties",)

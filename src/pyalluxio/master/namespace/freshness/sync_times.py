@@ -115,6 +115,9 @@ class SyncTimes:
         # For leases, which carry evidence to workers.
         self.on_listed: Callable[[str, Span, bool], None] = lambda directory, span, recursive: None
         self.on_invalid: Callable[[str], None] = lambda path: None
+        # For standbys.
+        self.on_checked: Callable[[str, float], None] = lambda path, asked_s: None
+        self.on_compared: Callable[[str, Span, bool], None] = lambda directory, span, recursive: None
         self.clear()
 
     def clear(self) -> None:
@@ -141,8 +144,10 @@ class SyncTimes:
 
     # --- adding evidence -------------------------------------------------------------------------------------------
 
-    def checked(self, path: str, asked_s: float) -> None:
-        """Record that the namespace was right about a path."""
+    def checked(self, path: str, asked_s: float, *, by_worker: bool = False) -> None:
+        """Record that the namespace was right about a path. Workers keep their own checks over a fail-over."""
+        if not by_worker:
+            self.on_checked(path, asked_s)
         self._checked_s[path] = max(asked_s, self._checked_s.pop(path, NEVER_S))
         if len(self._checked_s) > self._capacity:
             self._checked_s.popitem(last=False)
@@ -178,6 +183,8 @@ class SyncTimes:
                 self._drop(page)
         while self.page_bytes > self._page_bytes_max:
             self._drop(next(iter(self._pages)))
+        if span.is_compared:
+            self.on_compared(directory, span, recursive)
 
     def _indexes_of(self, page: ListedPage) -> list[int]:
         key, whole = self._pages[page]
@@ -261,6 +268,10 @@ class SyncTimes:
         if (descendants or is_missing) and (marks := self._forgotten).newest_s > oldest_s:
             listing = (paths.parent(path), Descendants.ONE) if is_missing else (path, descendants)
             oldest_s = max(oldest_s, marks.latest_s(*listing), marks.dropped_s)
+        return self.invalid_s(path, descendants, oldest_s)
+
+    def invalid_s(self, path: str, descendants: Descendants, oldest_s: float) -> float:
+        """Like `since_s`, for evidence about the inodes that exist."""
         for marks in (self._invalid, self._stale):
             if marks.newest_s > oldest_s:
                 oldest_s = max(oldest_s, marks.latest_s(path, descendants), marks.dropped_s)
@@ -313,6 +324,12 @@ class SyncTimes:
                 break
             after = reached
         return after
+
+    def loaded_s(self, directory: str) -> float:
+        """Return the time of the oldest span of a directory's own listing, if it is whole and loaded; else NEVER_S."""
+        spans = self._spans.get((directory, False), [])
+        is_whole = _reached(spans, "", "", lambda span: span.is_compared and span.page is None) == END
+        return min(span.asked_s for span in spans) if is_whole else NEVER_S
 
     def cost(self, directory: str, after: str, *, recursive: bool) -> tuple[int, float]:
         """Return the requests and the seconds that it took to list a directory from behind a position to its end."""

@@ -26,6 +26,7 @@ from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.namespace.freshness.age_costs import AgeCosts
 from pyalluxio.master.namespace.freshness.busy_trees import USES_PER_REQUEST, Account, BusyTrees, Tree
+from pyalluxio.master.namespace.freshness.inheritance import Evidence, Inheritance, version_of
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, UNSET_INTERVAL_MS, Ages, MaxAges
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.freshness.sync_times import END, NEVER_S, Segment, Span, SyncTimes
@@ -124,12 +125,15 @@ class Revalidation:
         self._trees = trees
         self._check_path = check_path
         self._in_background = in_background
+        self.inheritance = Inheritance(times, conf.integer("alluxio.master.ufs.path.cache.capacity"))
+        times.on_checked = lambda path, asked_s: self.inheritance.log(Evidence(path, asked_s))
+        times.on_compared = self._pass_on
         self.counts = RevalidationCounts()
         self._mounts = MountTable()
         self.reset()
 
     def reset(self) -> None:
-        """Forget everything."""
+        """Forget everything but the inheritance."""
         self.busy = BusyTrees(self._is_uniform)
         self._costs = AgeCosts()
         self._rules: MaxAges | None = None
@@ -189,6 +193,22 @@ class Revalidation:
 
     # --- whether an answer is young enough -------------------------------------------------------------------------
 
+    def _pass_on(self, directory: str, span: Span, recursive: bool) -> None:
+        descendants = Descendants.ALL if recursive else Descendants.ONE
+        self.inheritance.log(Evidence(directory, span.asked_s, descendants, span.after, span.upto))
+        if recursive or span.upto != END or (loaded_s := self._times.loaded_s(directory)) == NEVER_S:
+            return
+        is_valid = loaded_s > self._times.since_s(directory, descendants, NEVER_S)
+        if is_valid and (folder := self._inode(directory)) is not None and folder.direct_children_loaded:
+            self.inheritance.log(Evidence(directory, loaded_s, descendants, version=version_of(folder)))
+
+    def _confirmed_s(self, path: str, top: str, since_s: float, *, exists: bool = True) -> float:
+        """Return when the storage was last asked about a path; if not after `since_s`, perhaps by an earlier leader."""
+        confirmed_s = self._times.confirmed_s(path, top)
+        if confirmed_s > since_s or not exists:
+            return confirmed_s
+        return max(confirmed_s, self.inheritance.confirmed_s(path, top, since_s))
+
     def use_known(self, path: str, top: str, ages: Ages) -> bool:
         """Count the use of a path, and return whether its status is young enough, provided that it exists."""
         now_s, tree = self.now_s(), self.busy.tree_of(path, top)
@@ -200,7 +220,7 @@ class Revalidation:
         if tree is not None and is_calm and self._times.listed_s(path, tree.path) > since_s:
             tree.count(path)
             return True
-        if (confirmed_s := self._times.confirmed_s(path, top)) <= since_s:
+        if (confirmed_s := self._confirmed_s(path, top, since_s)) <= since_s:
             return False
         self._use(path, top, ages, now_s, confirmed_s)
         return True
@@ -224,7 +244,7 @@ class Revalidation:
             if not ages.is_interval:
                 self._charge(paths.parent(path), requests=1, waits=has_waited)
                 self._use(path, top, ages, now_s, self._times.confirmed_s(path, top))
-            self._times.checked(path, min(asked_s, now_s))
+            self._times.checked(path, min(asked_s, now_s), by_worker=True)
 
     def _charge(self, folder: str, *, requests: int = 0, waits: int = 0) -> None:
         if self._rules is not None:
@@ -244,8 +264,8 @@ class Revalidation:
         ages, top = self.ages_at(context, path, Wanted())
         if ages is IMMUTABLE and not self._times.is_declared_stale(path, Descendants.NONE):
             return ages, math.inf
-        confirmed_s = self._times.confirmed_s(path, top)
         since_s = self._times.since_s(path, Descendants.NONE, NEVER_S)
+        confirmed_s = self._confirmed_s(path, top, since_s)
         if not ages.known_s or (since_s > self.now_s() - ages.known_s and confirmed_s <= since_s):
             return ages, None
         return ages, NEVER_S if confirmed_s == NEVER_S else confirmed_s + ages.known_s
@@ -260,9 +280,12 @@ class Revalidation:
             recursive = descendants is Descendants.ALL
             since_s = self.listing_since_s(path, subject.inode, "", ages, now_s, recursive=recursive)
             return self._times.confirmed_upto(path, top, "", since_s, recursive=recursive) != END
+        return not self._is_confirmed(subject, top, self._status_since_s(subject, path, ages, now_s))
+
+    def _is_confirmed(self, subject: _Subject, top: str, since_s: float) -> bool:
         if subject.inode is None and self._times.is_unloaded(subject.path, top):
-            return True
-        return self._times.confirmed_s(subject.path, top) <= self._status_since_s(subject, path, ages, now_s)
+            return False
+        return self._confirmed_s(subject.path, top, since_s, exists=subject.inode is not None) > since_s
 
     def is_young(self, context: ReadContext, path: str) -> bool:
         """Return whether a lookup would need no request. Under a sync interval, that of a missing name may need one."""
@@ -279,6 +302,7 @@ class Revalidation:
         self, path: str, directory: Inode, after: str, ages: Ages, now_s: float, *, recursive: bool
     ) -> float:
         """Return the time after which the pages of a listing from behind a position must date."""
+        self.inheritance.adopt_listing(path, directory)
         page_count, waited_s = self._times.cost(path, after, recursive=recursive)
         if not after:
             page_count = max(page_count, math.ceil(directory.child_count / PAGE_ENTRIES))
@@ -330,10 +354,7 @@ class Revalidation:
             with self._master.view() as context:
                 subject = _subject_of(context, path)
             inode, since_s = subject.inode, self._status_since_s(subject, path, ages, now_s)
-            is_unloaded = inode is None and self._times.is_unloaded(subject.path, top)
-            if (self._times.confirmed_s(subject.path, top) > since_s and not is_unloaded) or paths.is_temporary(
-                subject.path
-            ):
+            if self._is_confirmed(subject, top, since_s) or paths.is_temporary(subject.path):
                 break
             if inode is not None and (subject.path == top or _is_own(inode)):
                 self._times.checked(subject.path, now_s)  # no answer of the storage would change it
@@ -380,7 +401,7 @@ class Revalidation:
             subject = _subject_of(context, path)
             if not ages.opens_ask or subject.inode is not None or paths.is_temporary(subject.path):
                 return
-            if self._times.confirmed_s(subject.path, top) > now_s and not self._times.is_unloaded(subject.path, top):
+            if self._is_confirmed(subject, top, now_s):
                 return
             folder = self._folder(paths.parent(subject.path))
             if folder.probed_s < now_s - ages.listing_s:
@@ -615,6 +636,7 @@ class Revalidation:
                     # Pages that expire during this pass are left to the next, so that it ends.
                     since_s = self._times.since_s(path, Descendants.NONE, began_s - tree.round_s)
                     young = self._times.confirmed_upto(path, top, after, since_s, recursive=True, is_loaded=False)
+                    young = self.inheritance.confirmed_upto(path, top, young, since_s)
                     after = END if tree.has_gaps and young != after else young
                 if after == END or await self._list_ahead(account, area, after) == END:
                     if tree is not None:

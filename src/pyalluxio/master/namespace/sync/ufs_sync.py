@@ -20,11 +20,12 @@ from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AccessDenied, AlluxioError, Busy, DiskFull, FileDoesNotExist, InvalidPath, NotLeader
 from pyalluxio.ids import SEQUENCE_MAX, sequence_number
-from pyalluxio.journal.entries import PERSISTED, DeleteFileEntry, Entry, RenameEntry
+from pyalluxio.journal.entries import PERSISTED, AddMountPointEntry, DeleteFileEntry, Entry, LeaseEntry, RenameEntry
 from pyalluxio.master.commit.path_locks import PathLock
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.loop_budget import LoopBudget
+from pyalluxio.master.namespace.freshness.inheritance import stale_entry
 from pyalluxio.master.namespace.freshness.known_names import KnownNames
 from pyalluxio.master.namespace.freshness.max_ages import IMMUTABLE, Ages
 from pyalluxio.master.namespace.freshness.path_times import Descendants
@@ -37,10 +38,11 @@ from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.sync.tree_sync import PathResult, TreeSync
 from pyalluxio.master.ops import load_metadata, sync_metadata
-from pyalluxio.master.ops.context import ReadContext
+from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
 from pyalluxio.master.ops.ufs_steps import StalePlan
+from pyalluxio.master.state import features
 from pyalluxio.master.state.inode import NO_TTL
 from pyalluxio.master.state.inode_tree import Lookup, inode_at, lookup
 from pyalluxio.master.state.loaded import has_forgotten
@@ -123,6 +125,7 @@ class Metadata:
         master.dropped = self.forget
         master.bring_back = self.bring_back
         master.pipeline.on_own_entries = self._committed
+        master.pipeline.on_other_entry = self._applied
         master.current_names.is_young = self.revalidation.is_young
 
     def reset(self) -> None:
@@ -177,6 +180,10 @@ class Metadata:
                 if isinstance(entry, RenameEntry) and entry.new_path and is_directory:
                     self.forget(entry.new_path)  # a directory has brought its unloaded objects
 
+    def _applied(self, entry: Entry) -> None:
+        if isinstance(entry, (RenameEntry, LeaseEntry, AddMountPointEntry)):
+            self.revalidation.inheritance.applied(entry, self._master.clock.monotonic_s())
+
     def _note_absent(self, component: Missing) -> None:
         with self._master.view() as context:
             top = context.mounts.mount_of(component.path).path
@@ -228,6 +235,18 @@ class Metadata:
     def declare_stale(self, path: str) -> None:
         """Make the next access to a path, or to one above or below it, compare it regardless of its age."""
         self.times.declare_stale(path, self._master.clock.monotonic_s())
+
+    async def needs_sync(self, path: str) -> None:
+        """Declare a path stale, and return when workers and later leaders know that, too. Raises NotLeader."""
+
+        def emit(context: OpContext) -> None:
+            if features.is_on(context.tx, features.Feature.INHERITED_AGES):
+                context.emit(stale_entry(path))
+
+        self.declare_stale(path)
+        await self._master.recall(path)
+        with suppress(DiskFull):  # it still holds under this leader
+            await self._master.write(None, emit)
 
     def trust(self, path: str) -> None:
         """Count a path with everything below it as just compared."""

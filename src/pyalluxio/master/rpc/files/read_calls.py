@@ -281,8 +281,7 @@ class ReadCalls:
         if self._master.settings.is_secure:
             with self._master.view(call.user) as context, suppress(FileDoesNotExist):
                 checks.existing(context, path, bits=READ)
-        self._metadata.declare_stale(path)
-        await self._master.recall(path)
+        await self._metadata.needs_sync(path)
         return messages.NeedsSyncResponse()
 
     # --- listings --------------------------------------------------------------------------------------------------
