@@ -26,6 +26,7 @@ from pyalluxio.processes.local import proc
 from tests.peer.hdfs import HdfsServer
 from tests.support.e2e import mounted
 from tests.support.e2e.up import PROGRAM, TIMEOUT_S, User, user_in
+from tests.support.hosts import pages
 from tests.support.storage import azure_server
 from tests.support.storage.azure_server import AzureServer
 from tests.support.storage.gcs_account import write_account
@@ -304,6 +305,48 @@ def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
         host.run("alluxio up")
         host.at(user.home / "new/my data").crash()
         assert host.run("alluxio up > /dev/null; cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
+
+
+@mounted.needs_fuse
+def test_checkpoints(user: User, s3: S3Server, service: OddService, bucket: str) -> None:
+    """With the default write type, each of the two renames in the manual's recipe copies every shard."""
+    blocks = pages.blocks((mounted.ROOT / "docs/operate/training.md").read_text())
+    recipe = next(block.text for block in blocks if (block.heading, block.mark) == ("Checkpoints", "python"))
+    up = shlex.join(["alluxio", *user.up_words, f"s3://{bucket}", "--mount", "runs"])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        assert "(ASYNC_THROUGH)" in host.run(f"{up} --write-type ASYNC_THROUGH --max-age 10min -o fmask=077")
+        before = len(service.seen(bool))
+        host.run(shlex.join([sys.executable, "-c", recipe]))
+        requests = service.seen(bool)[before:]
+        print(*(f"{each.method} {each.target}" for each in requests), sep="\n")
+        uploads = [each for each in requests if each.method == "PUT" and "/rank-" in each.target]
+        assert len(uploads) == 8 and not any("x-amz-copy-source" in each.headers for each in requests)
+        assert sum("/step-200/rank-" in each.target for each in requests) <= 8
+        assert host.run("stat -c %a runs/step-200/rank-0.safetensors") == "700\n"
+        assert user.cache().storages[f"/{bucket}"].options["alluxio.underfs.metadata.max.age"] == "10min"
+
+        host.run("mkdir runs/next.tmp; echo x > runs/next.tmp/shard; alluxio down --wait 60")
+        assert "next.tmp/shard" in s3.keys(bucket), "it does not wait for its rename"
+
+
+@pytest.mark.full
+@mounted.needs_fuse
+def test_new_settings_reach_a_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
+    """A user who returns to CACHE_THROUGH relies on it, also in a folder that was mounted before."""
+    up = shlex.join(["alluxio", *user.up_words, f"s3://{bucket}", "--mount", str(user.home / "runs")])
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(f"{up} --write-type ASYNC_THROUGH --max-age 0 -o fmask=077; mkdir runs/a.tmp; echo > runs/a.tmp/f")
+        assert "a.tmp/f" not in s3.keys(bucket)
+        for content in (b"old", b"new"):
+            s3.put(bucket, "changing", content)
+            assert get(user, f"{bucket}/changing") == content
+        refusal = host.run("cd runs; alluxio up --write-type CACHE_THROUGH", code=1)
+        assert "keeps its options and ASYNC_THROUGH" in refusal
+        assert host.run("alluxio up; mkdir runs/b.tmp; echo > runs/b.tmp/f; stat -c %a runs/b.tmp/f").endswith("700\n")
+        assert "b.tmp/f" in s3.keys(bucket)
+        assert "Read-only" in host.run(f"{up} -o ro; touch runs/refused", code=1)
 
 
 def check_reads_and_writes(user: User, printed: str, name: str) -> None:

@@ -62,6 +62,9 @@ def refusal(alluxio: Run, *words: str) -> str:
         ([], "Name a storage"),
         (["--demo", "--cache-size", "1MB"], "choose at least 64 MB"),
         (["--demo", "--cache-size", "much"], "is not a size"),
+        (["--demo", "--max-age", "old"], 'Invalid --max-age "old"'),
+        (["--demo", "--mount", "new", "-o", "stageing=/x"], "Did you mean staging?"),
+        (["--demo", "--mount", "new", "-o", "write_type=LATER"], "LATER"),
         (["--demo", "--name", "a/b"], "choose a name with --name"),
     ],
 )

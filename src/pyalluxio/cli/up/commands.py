@@ -26,9 +26,10 @@ from pyalluxio.cli.up import storage as storages
 from pyalluxio.cli.up.host_cache import HostCache
 from pyalluxio.cli.up.storage import Storage
 from pyalluxio.conf.addresses import master_rpc_addresses
-from pyalluxio.conf.values import parse_size_bytes
+from pyalluxio.conf.values import parse_age_s, parse_size_bytes
 from pyalluxio.errors import AlluxioError, FailedPrecondition, InvalidArgument
 from pyalluxio.fuse.kernel import device, mount_table
+from pyalluxio.fuse.kernel.options import parse as parse_mount_options
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.local import starting
 from pyalluxio.processes.local_cluster import HOST, PROXY_PORT
@@ -37,6 +38,11 @@ from pyalluxio.wire.server import own_user
 
 DEMO = "demo"
 NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")
+WRITE_TYPES = {
+    "CACHE_THROUGH": "are in the storage when they return",
+    "ASYNC_THROUGH": "return once the cache has them, and are stored in the background",
+    "THROUGH": "are in the storage when they return, and are not cached",
+}
 
 folder_option = click.option(
     "--dir",
@@ -50,6 +56,19 @@ folder_option = click.option(
 @click.argument("url", metavar="[STORAGE]", required=False)
 @click.option("--demo", is_flag=True, help="In place of STORAGE: a sample table in a slow storage.")
 @click.option("--mount", "mount_at", metavar="DIR", help="Also show the storage in this local folder.")
+@click.option(
+    "-o", "mount_options", multiple=True, metavar="OPTIONS", help="For the folder of --mount, as for `fuse mount`."
+)
+@click.option(
+    "--write-type",
+    type=click.Choice(list(WRITE_TYPES)),
+    help="With ASYNC_THROUGH, writes return before the storage has them.  [default: CACHE_THROUGH]",
+)
+@click.option(
+    "--max-age",
+    metavar="AGE",
+    help="How long changes by other programs may stay unseen, such as 10min, 0 or immutable.  [default: 60s]",
+)
 @click.option("--cache-size", metavar="SIZE", help="Such as 20GB.  [default: half of the free disk space]")
 @click.option(
     "--port", type=click.IntRange(1, 65535), help=f"Of the S3 endpoint.  [default: {host_cache.STANDARD_PORT}]"
@@ -65,6 +84,9 @@ def up(
     url: str | None,
     demo: bool,
     mount_at: str | None,
+    mount_options: Sequence[str],
+    write_type: str | None,
+    max_age: str | None,
     cache_size: str | None,
     port: int | None,
     name: str | None,
@@ -83,12 +105,20 @@ def up(
     Examples:
       alluxio up s3://my-bucket
       alluxio up gs://my-bucket/training --mount ~/training --cache-size 200GB
+      alluxio up s3://my-bucket/runs --mount ~/runs --write-type ASYNC_THROUGH
+      alluxio up s3://my-bucket/data --mount ~/data -o ro --max-age immutable
       alluxio up --demo
     """
     click.get_current_context().with_resource(starting.interrupted_by_signals())
     if demo and url is not None:
         raise click.UsageError("Name a storage or --demo, not both.")
+    if mount_options and mount_at is None:
+        raise click.UsageError("-o needs the folder that it is for: add --mount DIR.")
     installation = invocation.configuration("master")
+    if of_mount := parse_mount_options(mount_options).properties:
+        conf.load("fuse", overrides=of_mount)  # refuses invalid ones
+    if max_age is not None:
+        properties = [*properties, _age_option(max_age)]
     of_user = dict(os.environ)
     environment.prepare_for_servers()
     folder = folder.expanduser().resolve() if folder else host_cache.default_folder()
@@ -97,10 +127,13 @@ def up(
         if not before.storages:
             raise InvalidArgument(f"Name a storage, as in `{_program()} up s3://my-bucket`, or try --demo.")
         if name or is_read_only or anonymous or properties or (mount_at and len(before.storages) > 1):
-            raise click.UsageError("--mount, --name, --readonly, --anonymous and --option need their STORAGE.")
+            raise click.UsageError(
+                "--mount, --name, --readonly, --anonymous, --max-age and --option need their STORAGE."
+            )
     local_cluster.split_ports(invocation.overrides)  # refuses invalid ones
     port = port or (installation.integer(PROXY_PORT) if PROXY_PORT in invocation.overrides else before.port)
     wanted = environment.hadoop_files(installation.text(environment.HADOOP_FILES)) | invocation.overrides
+    wanted = _for_write_type(before, write_type, installation) | wanted
     wanted = _for_machine(before, cache_size) | _for_own_user(before) | wanted | {PROXY_PORT: str(port)}
     for_checks = installation.with_overrides(wanted)
 
@@ -134,13 +167,31 @@ def up(
         if storage is None:
             raise InvalidArgument(f"All storages were unmounted: name one, as in `{_program()} up s3://my-bucket`.")
         for each, path in (cache.folders | ({mount_at: storage.path} if mount_at else {})).items():
-            cache.mount_folder(each, path)
+            cache.mount_folder(each, path, ",".join(mount_options) if mount_options and each == mount_at else None)
         cache.is_up = True
         cache.save()
         cache.announce()
     if advice := environment.advice_on_proxy(HOST):
         report(advice)
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
+
+
+def _age_option(max_age: str) -> str:
+    try:
+        parse_age_s(max_age)
+    except ValueError as error:
+        raise InvalidArgument(f'Invalid --max-age "{printable(max_age)}": {error}.') from None
+    return f"{storages.AGE}={max_age}"
+
+
+def _for_write_type(cache: HostCache, write_type: str | None, installation: conf.Configuration) -> dict[str, str]:
+    """Return the properties that give all interfaces a write type."""
+    if write_type is None:
+        return {}
+    wanted = dict.fromkeys((host_cache.WRITE_TYPE, "alluxio.proxy.s3.writetype"), write_type)
+    # Caches of version 0.3 upload temporary folders at once, so the rename of a checkpoint would copy it.
+    wait = "alluxio.master.persistence.temporary.folder.wait.time"
+    return wanted | ({wait: installation.text(wait)} if cache.properties.get(wait) == "0" else {})
 
 
 def _for_machine(cache: HostCache, cache_size: str | None) -> dict[str, str]:
@@ -246,6 +297,7 @@ def _summary(cache: HostCache, storage: Storage, *, is_found: bool) -> str:
         ("endpoint", f"{endpoint}, as s3:/{storage.path}{', read-only' * storage.is_read_only}"),
         ("client", f"{named}{'' if is_found else '    (the configuration of this shell names another cluster)'}"),
         *(("also", f"{each} as s3:/{each.path}") for each in others),
+        ("writes", f"{WRITE_TYPES.get(cache.write_type, 'are never stored')} ({cache.write_type})"),
         ("cache", f"up to {size} in {cache.folder}"),
         ("status", cache.existing.web_page),
         ("stop", _command("down", cache)),

@@ -22,7 +22,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from pyalluxio import conf
 from pyalluxio import path as paths
@@ -57,13 +57,12 @@ if TYPE_CHECKING:
 
 FORMAT_VERSION = 1
 STANDARD_PORT = 39999
+WRITE_TYPE = "alluxio.user.file.writetype.default"
 PROPERTIES = {
     "alluxio.master.mount.table.root.readonly": "true",
     "alluxio.master.mount.in.readonly.enabled": "true",
     # A write is in the storage when it returns, as it would be without the cache.
-    "alluxio.user.file.writetype.default": "CACHE_THROUGH",
-    # Asynchronous ones begin at once, so that `down` does not have to wait out a delay.
-    "alluxio.master.persistence.temporary.folder.wait.time": "0",
+    WRITE_TYPE: "CACHE_THROUGH",
     # The endpoint takes an access key for a user's name, and programs keep whichever key they have.
     "alluxio.security.authorization.permission.enabled": "false",
     PROXY_HOST: HOST,
@@ -89,12 +88,20 @@ def standard_folder() -> Path:
     return Path(state_folder(), "up").resolve()
 
 
+class MountSettings(NamedTuple):
+    """The cache's write type when a folder was mounted, and the user's options for that folder."""
+
+    write_type: str
+    options: str = ""
+
+
 @dataclass(slots=True)
 class HostCache:
     """The cache in one folder, which may not exist yet.
 
     storages     by their paths in the cluster
     folders      the local folders at which paths are mounted, with these paths
+    settings     of these folders
     credentials  `environment.digest` at the servers' start, with `salt`
     is_up        whether it was started and not stopped; also after a crash
     """
@@ -103,6 +110,7 @@ class HostCache:
     report: Report
     storages: dict[str, Storage] = field(default_factory=dict)
     folders: dict[str, str] = field(default_factory=dict)
+    settings: dict[str, MountSettings] = field(default_factory=dict)
     salt: str = field(default_factory=lambda: secrets.token_hex(16))
     credentials: str = ""
     is_up: bool = False
@@ -122,6 +130,8 @@ class HostCache:
             saved = json.loads(file.read_text())
             cache.storages = {each["path"]: Storage(**each) for each in saved["storages"]}
             cache.folders, cache.salt = dict(saved["folders"]), str(saved["salt"])
+            settings = dict(saved.get("settings", {}))  # version 0.3 has none
+            cache.settings = {each: MountSettings(*settings.get(each, [cache.write_type])) for each in cache.folders}
             cache.credentials, cache.is_up = str(saved["credentials"]), bool(saved["is_up"])
         except (ValueError, KeyError, TypeError) as error:
             raise ConfigurationError(f"{file} cannot be read ({error}): restore it, or use another --dir.") from error
@@ -145,6 +155,7 @@ class HostCache:
 
     def save(self) -> None:
         content = {"version": FORMAT_VERSION, "storages": [asdict(each) for each in self.storages.values()]}
+        content["settings"] = {each: self.settings[each] for each in self.folders}
         more = {"folders": self.folders, "salt": self.salt, "credentials": self.credentials, "is_up": self.is_up}
         local_cluster.write_private(self.folder / UP_FILE, json.dumps(content | more, indent=2) + "\n")
 
@@ -159,6 +170,10 @@ class HostCache:
     def port(self) -> int:
         """That of the S3 endpoint."""
         return int(self.properties.get(PROXY_PORT, STANDARD_PORT))
+
+    @property
+    def write_type(self) -> str:
+        return self.properties.get(WRITE_TYPE, PROPERTIES[WRITE_TYPE]).upper()
 
     @property
     def existing(self) -> LocalCluster:
@@ -338,24 +353,45 @@ class HostCache:
             if not is_reported:
                 self.report(f"Waiting for {count} file(s) to be stored ...")
                 is_reported = True
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(_start_delayed_uploads(fs, count), wait_s)
             await asyncio.sleep(5 * POLL_S)
 
     # --- mounted folders
 
-    def mount_folder(self, folder: str, path: str) -> None:
-        """Mount a path at a local folder unless it is there. In another process: mounting forks, which gRPC forbids."""
+    def mount_folder(self, folder: str, path: str, options: str | None) -> None:
+        """Mount a path at a local folder, unless it is there with these options and the cache's write type.
+
+        options  None keeps those that the folder has had
+        """
+        before = self.settings.get(folder, MountSettings(self.write_type))
+        wanted = MountSettings(self.write_type, before.options if options is None else options)
         found = mount_table.at(folder)
-        if found is not None and mount_table.state_of(found)[0] != mount_table.CRASHED:
-            return
         if found is None:
             Path(folder).mkdir(parents=True, exist_ok=True)
-        self.folders[folder] = path
+        elif mount_table.state_of(found)[0] != mount_table.CRASHED:
+            if wanted == before:
+                return
+            self.report(f"Mounting {folder} again with the new settings ...")
+            if self._fuse("unmount", folder) is not None and mount_table.at(folder):
+                raise FailedPrecondition(
+                    f"{folder} cannot be unmounted, so it keeps its options and {before.write_type}. End the programs "
+                    "that use it, and repeat this command."
+                )
+        self.folders[folder], self.settings[folder] = path, wanted
         self.save()  # first, so that `down` also unmounts what an interrupted command has mounted
-        options = f"uid={os.geteuid()},gid={os.getegid()}"
+        own = f"uid={os.geteuid()},gid={os.getegid()},write_type={wanted.write_type}"
+        if (failure := self._fuse("mount", "-o", f"{own},{wanted.options}", path, folder)) is not None:
+            del self.folders[folder]
+            self.save()
+            raise FailedPrecondition(failure or f"Mounting {folder} has failed.")
+
+    def _fuse(self, verb: str, *words: str) -> str | None:
+        """Run `alluxio fuse`, and return its error, if any. In another process: mounting forks, which gRPC forbids."""
         variables = {**self.existing.environment_of(), "ALLUXIO_LOGS_DIR": str(self.folder / "mount")}
         try:
             done = subprocess.run(
-                [sys.executable, "-P", "-m", "pyalluxio", "fuse", "mount", "-o", options, path, folder],
+                [sys.executable, "-P", "-m", "pyalluxio", "fuse", verb, *words],
                 env=os.environ | variables,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
@@ -364,11 +400,20 @@ class HostCache:
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            raise DeadlineExceeded(f"{folder} was not mounted within {MOUNT_TIMEOUT_S:.0f} s.") from None
-        if done.returncode:
-            del self.folders[folder]
-            self.save()
-            raise FailedPrecondition(done.stderr.strip() or f"Mounting {folder} has failed.")
+            raise DeadlineExceeded(f"{words[-1]} was not {verb}ed within {MOUNT_TIMEOUT_S:.0f} s.") from None
+        return done.stderr.strip() if done.returncode else None
+
+
+async def _start_delayed_uploads(fs: AsyncFileSystem, count: int) -> None:
+    """Have so many queued files stored now. Those in a temporary folder would wait minutes for its rename."""
+    from pyalluxio.client.persisting import statuses_at
+
+    async for status in statuses_at(fs, paths.ROOT):
+        if status.persistence_state == "TO_BE_PERSISTED" and not status.is_directory:
+            with contextlib.suppress(AlluxioError):  # it was changed meanwhile, and the caller keeps counting
+                await fs.persist(status.path)
+            if not (count := count - 1):
+                return
 
 
 def _overlap(one: str, other: str) -> bool:

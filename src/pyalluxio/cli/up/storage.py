@@ -39,8 +39,9 @@ if TYPE_CHECKING:
 
 ANONYMOUS = "alluxio.underfs.object.store.anonymous.enabled"
 ENDPOINT, REGION = "alluxio.underfs.s3.endpoint", "alluxio.underfs.s3.region"
+AGE = "alluxio.underfs.metadata.max.age"
 # Buckets have this age by default. Without it, changes in a folder or in HDFS would never appear.
-MAX_AGE = {"alluxio.underfs.metadata.max.age": "60s"}
+MAX_AGE = {AGE: "60s"}
 CHECK_TIMEOUT_S, SEARCH_TIMEOUT_S = 20.0, 5.0
 EXAMPLES_TRIED = 5
 MISSING_NAME = ".alluxio_read_test"
