@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -85,7 +86,7 @@ WAYS: dict[str, tuple[Callable[[FileSystem, list[str]], None], bool, int, tuple[
 }
 FOLDERS = {name: Folder(name, COUNT, size) for name, (_, _, size, _) in WAYS.items()}
 FOLDERS["unlisted"] = Folder("unlisted", 1, LARGE)
-FOLDERS |= {name: Folder(name, COUNT, SMALL) for name in ("official-true", "official-false")}
+FOLDERS |= {name: Folder(name, COUNT, SMALL) for name in ("official-true", "official-false", "aged")}
 
 
 @dataclass
@@ -164,6 +165,45 @@ def test_top_shows_a_file_that_is_still_open(site: Site) -> None:
     busiest = json.loads(running.result().stdout)["folders"][0]
     assert (busiest["name"], busiest["hitRate"]) == ("/open", 1)
     assert busiest["readBytesPerSecond"] == busiest["savedBytesPerSecond"] > 0
+
+
+def test_writes_and_requests_are_counted_as_the_bucket_counts_them(site: Site) -> None:
+    """An operator compares them with the bill."""
+    with generated_bucket([folder := Folder("new", COUNT, SMALL)]) as bucket:
+        site.admin.mount("/counted", bucket.address, read_only=True, properties=bucket.options | OPTIONS)
+        before = site.use()["traffic"]
+        bucket.counts(restart=True)
+        site.admin.get_status("/counted/new")
+        twice(site.admin, [f"/counted/{key}" for key in folder.names()])
+        with site.servers.file_system(**REMOTE) as far:
+            for number, (fs, length) in enumerate(
+                (fs, length) for fs in (site.admin, far) for length in (SMALL, LARGE)
+            ):
+                fs.write_bytes(f"/through{number}", bytes(length), write_type="CACHE_THROUGH")
+        counts = bucket.counts()
+        expected = {"GET": counts.reads, "HEAD": counts.heads, "LIST": counts.listings, "PUT": 0, "DELETE": 0}
+        expected |= dict.fromkeys(("toCache", "toStorage"), 2 * (SMALL + LARGE))
+        site.admin.unmount("/counted")
+
+    def gained() -> dict[str, int]:
+        return {name: count - before[name] for name, count in site.use()["traffic"].items()}
+
+    with suppress(AssertionError):
+        wait_until(lambda: gained() == expected, TIMEOUT_S)
+    assert gained() == expected
+
+
+def test_the_doctors_command_ends_the_waits_for_the_maximum_age(site: Site) -> None:
+    alluxio, paths = site.servers.alluxio, [f"/b/{key}" for key in FOLDERS["aged"].names()] * 20
+    alluxio("fsadmin", "pathConf", "add", "--property", "alluxio.underfs.metadata.max.age=0", "/b/aged")
+    twice(site.admin, paths)
+    (line,) = [line for line in alluxio("info", "doctor", "problems").stdout.splitlines() if "maximum age" in line]
+    assert "in /b/aged/d000 (" in line
+    assert "maximum age in /b/aged/d000" in alluxio("top", "-n", "1", "-d", "1").stdout
+    alluxio(*shlex.split(line.partition("run: alluxio ")[2]))
+    site.bucket.counts(restart=True)
+    twice(site.admin, paths)
+    assert (site.bucket.counts().heads, site.use()["ageCosts"]) == (0, [])
 
 
 @pytest.mark.java

@@ -178,7 +178,7 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         folders = [f"{cost['folder']} ({cost['requestsPerHour']:,} requests an hour)" for cost in facts.age_costs]
         worst = facts.age_costs[0]
         text = f"Readers wait while files that have reached their maximum age are checked, in {_named(folders)}."
-        fix = f"If no other program adds, replaces or deletes files in {worst['folder']}, run: {worst['command']}"
+        fix = f"If no file in {worst['folder']} is added, replaced or deleted any more, run: {worst['command']}"
         yield Problem("hits-wait", WARNING, text, fix, link="/hits")
     if facts.persists_fail:
         text = "Recently files could not be written to the under storage; this is retried."

@@ -28,6 +28,7 @@ from pyalluxio.wire.server.handlers import Call
 from pyalluxio.worker.metrics import WorkerMetrics
 from tests.support.configuration import conf_of
 from tests.support.master.master_harness import OWNER, Disk, Harness
+from tests.support.master.memory_bucket import MemoryBucket
 from tests.support.web.cluster_facts import facts, pages, visit
 
 NASTY = '<b>"x\n\x1b[2J\u202e'
@@ -226,3 +227,28 @@ async def test_names_stay_text(site: Site) -> None:
     assert page.count("&lt;b&gt;") == 2
     assert "<b>" not in page
     assert hits(use).figures[0] == ("Hit rate", "100 %")
+
+
+async def test_a_folder_whose_hits_wait_is_named_to_those_who_may_see_it() -> None:
+    paths = [f"/sets/my data/{number % 2}/{number}" for number in range(150)]
+    async with MemoryBucket([*(path[1:] for path in paths), "polled/f"]).disk().master() as cluster:
+        master = cluster.master
+
+        def costs(user: str = OWNER) -> list[dict[str, Any]]:
+            with master.file_system.view(user) as context:
+                return list(content(master.cache_use.figures(context))["ageCosts"])
+
+        await cluster.names("/", recursive=True)
+        await cluster.set("/sets", mode=0o711)
+        checks = [
+            (path, cluster.clock.monotonic_s(), number >= 30) for number, path in enumerate([*paths, "/polled/f"])
+        ]
+        with master.file_system.view() as context:
+            master.metadata.revalidation.confirmed_by_workers(context, checks)
+        cluster.clock.ms += 360_000
+        (cost,) = costs()
+        assert (cost["folder"], cost["requestsPerHour"], cost["waitsPerHour"]) == ("/sets/my data", 1500, 1200)
+        assert cost["command"].endswith("=immutable '/sets/my data'")
+        assert costs("ann") == []
+        cluster.clock.ms += 240_000
+        assert costs() == []
