@@ -149,6 +149,7 @@ ADDITIONS = {
         "target_ufs_path": 10002,
         "only_new": 10003,
         "if_file_id": 10004,
+        "extended_hash": 10120,
         "xattr": 10010,
     },
     "alluxio.grpc.file.GetStatusPOptions": {
@@ -181,7 +182,8 @@ ADDITIONS = {
         "hasShares": 10009,
     },
     "alluxio.grpc.file.FileSystemHeartbeatPOptions": {"failedFiles": 10001, "failures": 10002},
-    "alluxio.grpc.block.CommitBlockPRequest": {"needsFile": 10001},
+    "alluxio.grpc.block.CommitBlockPRequest": {"needsFile": 10001, "moreBlockIds": 10120},
+    "alluxio.grpc.block.CommitBlockPResponse": {"tookMoreBlocks": 10120},
     "alluxio.grpc.file.ListStatusPOptions": {
         "messageLength": 10001,
         "withoutIds": 10002,
@@ -200,6 +202,8 @@ ADDITIONS = {
         "withAllBlocks": 10005,
         "mayBeDeferred": 10006,
         "ifFileId": 10007,
+        "appenderId": 10120,
+        "appenderSendsBytes": 10121,
         "session": 10100,
         "hasDefaultMode": 10020,
         "unmaskedMode": 10021,

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from pyalluxio.ids import sequence_number
 from pyalluxio.path import STICKY
+from pyalluxio.wire.appends import origin_of
 
 _NOTHING: Mapping[str, Any] = MappingProxyType({})
 
@@ -124,6 +125,15 @@ class FileInfo(NamedTuple):
     def stable_id(self) -> int:
         """Like `file_id`, but an unchanged object keeps it when the master forgets and reloads it."""
         return self.loaded_id or self.file_id
+
+    @property
+    def origin_id(self) -> int:
+        """Is equal for a file and all versions that appends make of it, and changes when it is overwritten."""
+        return origin_of(self.xattr, self.file_id) or self.stable_id
+
+    def extends(self, older: FileInfo) -> bool:
+        """Return whether this file begins with all bytes of another: it is that one, or has grown from it."""
+        return self.origin_id == older.origin_id and self.length >= older.length
 
     @property
     def has_id(self) -> bool:

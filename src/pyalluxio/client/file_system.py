@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.admin.auth import Auth
     from pyalluxio.client.admin.jobs import Jobs
     from pyalluxio.client.admin.quotas import Quotas
+    from pyalluxio.client.append.appender import Appended, Appender
     from pyalluxio.client.masters.outage import Outage
     from pyalluxio.client.read.announcements import Announcement, PrefetchingSampler
     from pyalluxio.client.read.fallback import Fallback
@@ -163,6 +164,41 @@ class AsyncFileSystem(PathCalls):
         from pyalluxio.client.admin.auth import Auth
 
         return Auth(self._master)
+
+    @cached_property
+    def _appender(self) -> Appender:
+        from pyalluxio.client.append.appender import Appender
+
+        return Appender(self)
+
+    async def append(
+        self,
+        path: StrPath,
+        data: Any,
+        *,
+        create: bool = True,
+        if_file_id: int | None = None,
+        if_origin_id: int | None = None,
+        mark: tuple[int, int] | None = None,
+        **wanted: Any,
+    ) -> Appended:
+        """Add bytes to the end of a file, in one piece and once; return the `file_id`, `origin_id` and `length` then.
+
+        The further options are those of `create_file`. An existing file keeps its attributes, so only `write_type`,
+        `replication_durable`, `persistence_wait_ms` and `policy` apply to it.
+
+        data          bytes, or a seekable binary file from its position to its end
+        create        create the file if it is missing
+        if_file_id    append only to this version
+        if_origin_id  append only to this file, however it has grown; see `FileInfo.origin_id`
+        mark          a random id of the writer, and a number that rises with each of its appends. A call whose mark the
+                      file has reached appends nothing, so it can be repeated after a crash. A file remembers 64 writers
+        Raises:       Aborted: a condition fails.  FileIncomplete.  Unimplemented: the masters are official or too old.
+        """
+        from pyalluxio.client.append.appender import Target
+
+        target = Target(self._new_path(path), if_file_id, if_origin_id, create)
+        return await self._appender.append(target, data, mark, wanted)
 
     # --- many files ---------------------------------------------------------------------------------------------------
 

@@ -69,6 +69,7 @@ from pyalluxio.master.state.effects import (
     BlockRecorded,
     DeleteGivenUp,
     Effect,
+    FileGrew,
     FreeBlocks,
     MountRemoved,
     Moved,
@@ -269,6 +270,7 @@ class Master:
             conf.duration_ms("alluxio.master.persistence.max.total.wait.time"),
             self._registration_count,
             self.overflowed.__contains__,
+            conf.duration_ms("alluxio.master.persistence.append.wait.time"),
         )
         self._held_files = HeldFiles(
             self.persistence,
@@ -535,7 +537,6 @@ class Master:
             self.leases.inodes_changed(changed)
             self.forgetting.inodes_changed(changed)
             self.replication.changed(changed)
-            self.persistence.forget_deleted(changed, self._store.read)
         for effect in effects:
             match effect:
                 case BlockRecorded():
@@ -549,6 +550,9 @@ class Master:
                     self._held_files.moved(effect.inode_id)
                 case PersistFile() if led:
                     self.persistence.add(effect.inode_id, effect.wait_ms)
+                case FileGrew() if led:
+                    self.persistence.follow(effect)
+                    self.file_system.append_turns.ended(effect.inode_id)
                 case DeleteGivenUp() if led:
                     self.given_up_files.add(effect.inode_id)
                 case MountRemoved():
@@ -557,6 +561,8 @@ class Master:
                         "close-under-storage",
                         self._tasks,
                     )
+        if led:
+            self.persistence.forget_deleted(changed, self._store.read)
 
     async def are_readable(self, block_ids: Sequence[int]) -> bool:
         """Return whether each block has overflowed, or is on a worker that has shown a sign of life since this call.

@@ -206,6 +206,14 @@ class UfsWriter(ABC):
     def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
         """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
 
+    async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
+        """Begin with the content of the file that this one is to replace, without a transfer. Call it first.
+
+        Returns how many of its bytes the store has copied; the caller writes the rest. That is 0 if the store cannot
+        copy, or if the file at `path` does not have this length and hash.
+        """
+        return 0
+
     async def expected_hash(self) -> str | None:
         """Return the content hash that `close` will probably return, or None. Nothing more may be written."""
         return None

@@ -89,6 +89,7 @@ class Cluster(World):
     client_type = Client
     operations = OPERATIONS
     worker_counts: tuple[int, ...] = (1, 2, 2, 3)
+    quotas: tuple[int, ...] = (1_200_000, 2_500_000, 8_000_000)
     loop: ClusterLoop
     members: dict[PeerId, MasterHost]  # type: ignore[assignment]
 
@@ -249,7 +250,7 @@ class Cluster(World):
             member.start()
         for name in ("w1", "w2", "w3")[: rng.choice(self.worker_counts)]:
             disk = self.disks.add(name, is_in_memory=rng.random() < 0.4)
-            self.workers[name] = Worker(self, name, disk, rng.choice([1_200_000, 2_500_000, 8_000_000]))
+            self.workers[name] = Worker(self, name, disk, rng.choice(self.quotas))
             self.workers[name].start()
         self.trace("cluster", f"{len(self.peers)} masters, {len(self.workers)} workers, faults: {self.faults.kinds}")
         await self._until_none(leaks.unavailable, "the cluster does not start")

@@ -20,6 +20,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
+from pyalluxio.wire.blocks import checksums
 from tests.sim.checker import Violation
 from tests.sim.cluster.process import Process, current
 from tests.sim.cluster.system import EPOCH_S, UPTIME_S
@@ -53,7 +54,14 @@ class WorkerDisk:
         return self._block_ids
 
     def block(self, block_id: int) -> bytes:
-        return (self._folder / str(block_id)).read_bytes()
+        """Return the content of a block. Its file is longer if an append has extended it."""
+        with (self._folder / str(block_id)).open("rb") as file:
+            record = self._folder / checksums.FOLDER / str(block_id)
+            if record.is_symlink() or record.exists():
+                stored = bytes.fromhex(str(record.readlink())) if record.is_symlink() else record.read_bytes()
+                if (known := checksums.Checksums.of_record(stored)) is not None:
+                    return file.read(known.length_bytes)
+            return file.read()
 
     def overwrite(self, block_id: int, offset: int, data: bytes) -> None:
         """Change bytes of a block as a failing disk does: its file's times and attributes stay."""

@@ -25,6 +25,7 @@ from pyalluxio.worker.disk.tier_config import TierDirectory
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
+from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.service import BLOCK_LINKS, SERVICE, SMALL_BLOCKS, BlockWorkerService
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
@@ -192,6 +193,11 @@ async def running_worker(
         tasks_max=TASKS_MAX,
         queue_max=cache_queue_max,
     )
+
+    async def commit_all(made: Any) -> None:
+        for block in made:
+            await commit(block)
+
     service = BlockWorkerService(
         blocks,
         metrics,
@@ -199,6 +205,7 @@ async def running_worker(
         WriteStreams(blocks, mounts, commit, commit_in_ufs, metrics),
         ShortCircuit(blocks, commit, metrics),
         caching,
+        Extending(blocks, commit_all, metrics),
     )
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []

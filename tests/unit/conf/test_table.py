@@ -22,6 +22,7 @@ OWN_KEYS = {
     "alluxio.master.embedded.journal.lease.enabled",
     "alluxio.master.embedded.journal.log.retained.size",
     "alluxio.master.embedded.journal.promise.duration",
+    "alluxio.master.persistence.append.wait.time",
     "alluxio.master.persistence.temporary.folder.wait.time",
     "alluxio.master.read.leases.enabled",
     "alluxio.worker.lease.table.size",

@@ -282,6 +282,7 @@ class FileSystem:
     update_mount = _blocking(AsyncFileSystem.update_mount)
     mount_table = _blocking(AsyncFileSystem.mount_table)
     reverse_resolve = _blocking(AsyncFileSystem.reverse_resolve)
+    append = _blocking(AsyncFileSystem.append)  # type: ignore[arg-type]
     write_bytes = _blocking(AsyncFileSystem.write_bytes)  # type: ignore[arg-type]
 
     glob = _blocking(AsyncFileSystem.glob)

@@ -134,6 +134,14 @@ class RemoteWriter:
         else:
             self._source_id, self.position = block_id, end
 
+    async def copy_stored(self, file_id: int, length_bytes: int) -> int:
+        """Begin with as much of the file that this one extends as the storage can copy; return how much that is."""
+        whole = block_worker_pb2.Block(block_id=file_id, length=length_bytes)
+        async with self._sending():
+            await self._stream.write(self._repeated_command(offset=0, flush=True, fromBlock=whole))
+            self.position = self._confirmed = await self._written_to()
+        return self.position
+
     @asynccontextmanager
     async def _sending(self) -> AsyncIterator[None]:
         try:

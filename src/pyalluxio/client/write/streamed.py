@@ -282,6 +282,11 @@ class StorageStream:
         with self._workers.step(self.address, self._limits.flush_timeout_s):
             await self._writer.flush()
 
+    async def copy_stored(self, file_id: int, length_bytes: int) -> int:
+        """See `RemoteWriter.copy_stored`."""
+        with self._workers.step(self.address, self._limits.data_timeout_s):
+            return await self._writer.copy_stored(file_id, length_bytes)
+
     async def prepare(self) -> None:
         """Check that the worker answers, if another one could take over: `publish` cannot leave a silent worker."""
         if self._workers.can_start_over:

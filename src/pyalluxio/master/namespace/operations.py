@@ -40,6 +40,7 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S, Batch, Pipeline
 from pyalluxio.master.commit.waits import Wait, waiting_for
 from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeChanges, is_completing
 from pyalluxio.master.namespace.access_times import AccessTimes
+from pyalluxio.master.namespace.append_turns import AppendTurns
 from pyalluxio.master.namespace.reserved_files import ReservedFiles
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.folder_records import FolderRecords
@@ -136,6 +137,7 @@ class FileSystemMaster:
         self.groups = groups
         self.access_times = AccessTimes.of(conf)
         self.published = PublishedFiles(self._published_of)
+        self.append_turns = AppendTurns()
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree

@@ -27,6 +27,7 @@ from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, StepResu
 from pyalluxio.master.state.effects import PersistFile
 from pyalluxio.master.state.features import Feature, is_on
 from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
+from pyalluxio.master.state.intents import EXTENDS
 from pyalluxio.master.state.tx import BLOCKS
 from pyalluxio.ufs.registry import is_bucket
 
@@ -147,6 +148,8 @@ def checked_fingerprint(request: CompleteFileRequest, length: int, found: StepRe
 
 def schedule_persist(context: OpContext, inode: Inode, path: str, wait_ms: int) -> None:
     """Queue a file to be persisted, unless its path contains a string that the configuration excludes."""
+    if inode.xattr and EXTENDS in inode.xattr:
+        return  # it takes the place of its old version in the queue; see `append`
     if any(part in path for part in context.settings.persistence_blacklist):
         return
     if inode.persistence_state != TO_BE_PERSISTED:

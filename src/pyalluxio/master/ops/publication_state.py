@@ -77,7 +77,7 @@ class Found(Enum):
 class Holder(Enum):
     """What the namespace has at the path."""
 
-    WAITING = auto()  # the file itself, complete and not persisted
+    WAITING = auto()  # the file itself, complete and not persisted; or what appends have made of it
     WRITING = auto()  # the file itself, which its writer has yet to complete
     OTHER_WRITER = auto()  # another file that is being written through, perhaps with the same bytes
     OWNER = auto()  # a file that knows the object at the key as its own, or as its older version
@@ -90,7 +90,7 @@ class Step(Enum):
     """What the leader does. Several attempts at one key take their steps in this order: claims before deletions."""
 
     NONE = auto()
-    PERSIST = auto()  # the file counts as persisted
+    PERSIST = auto()  # the file counts as persisted, or its first bytes if it has grown
     RECORD = auto()  # the inode records the object, which is renamed and deleted with it from now on
     ADOPT = auto()  # the path gets a file for the object, with the owner, permissions and attributes of its writer
     INHERIT = auto()  # the object becomes the older version of the file at its path

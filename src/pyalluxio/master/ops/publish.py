@@ -37,6 +37,7 @@ from pyalluxio.master.state import features, intents
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import INODES, PUBLICATIONS
+from pyalluxio.wire import appends
 from pyalluxio.wire.blocks.small_blocks import PUBLISHED_ELSEWHERE
 
 
@@ -71,7 +72,7 @@ def file_of(context: ReadContext, entry: PublicationEntry, write: TargetWrite) -
     if entry.kind != Kind.PERSISTED:
         return write_through.file_at(context, write.path, entry.file_id)
     inode = inode_at(context.tx, entry.path)
-    if inode is None or inode.id != entry.file_id or not inode.completed or inode.persistence_state != TO_BE_PERSISTED:
+    if inode is None or inode.id != write.file_id or not inode.completed or inode.persistence_state != TO_BE_PERSISTED:
         raise FileDoesNotExist(f'File {entry.file_id} no longer waits to be persisted at "{entry.path}".')
     return inode
 
@@ -179,4 +180,7 @@ def adopt(
         sync_metadata.inherit_permissions(context, new, old, found, options)
     is_inherited = entry.keeps_acl and old is not None and old.id in (entry.file_id, entry.replaced_id)
     acl, strategy = None if is_inherited else _acl_of(context, entry), XAttrStrategy.UNION_REPLACE
-    context.emit(UpdateInodeEntry(id=new.id, acl=acl, xattr=entry.xattr, xattr_update_strategy=strategy))
+    xattr = entry.xattr
+    if xattr and (origin_id := appends.origin_of(xattr, appends.UNKNOWN_ID)) is not None:
+        xattr = xattr | appends.with_origin(new.id, origin_id)
+    context.emit(UpdateInodeEntry(id=new.id, acl=acl, xattr=xattr, xattr_update_strategy=strategy))

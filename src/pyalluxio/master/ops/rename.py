@@ -18,7 +18,16 @@ from pyalluxio.journal.entries import (
     TtlAction,
     UpdateInodeEntry,
 )
-from pyalluxio.master.ops import checks, create_path, delete, hidden_files, lost_files, older_version, ttl_rights
+from pyalluxio.master.ops import (
+    append,
+    checks,
+    create_path,
+    delete,
+    hidden_files,
+    lost_files,
+    older_version,
+    ttl_rights,
+)
 from pyalluxio.master.ops.complete_file import schedule_persist
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext, require
 from pyalluxio.master.ops.tree_walk import TreeWalk, for_each_below
@@ -38,6 +47,7 @@ from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode import NO_TTL, Inode
 from pyalluxio.master.state.inode_tree import Lookup, children, children_first, inode_at, lookup
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.intents import EXTENDS
 from pyalluxio.master.state.mount_table import is_local
 from pyalluxio.ufs import fingerprint
 
@@ -298,6 +308,8 @@ def _run(context: OpContext, request: RenameRequest, results: UfsResults) -> Non
         context.emit(entry)
     elif lost_files.is_lost_version(inode):
         context.emit(UpdateInodeEntry(id=inode.id, ttl=NO_TTL))  # its user has rescued it, so it must not expire
+    if inode.xattr and EXTENDS in inode.xattr:
+        append.take_over(context, checked.replaced, inode.id, request.new_path)
     for path, ancestor in parents:
         context.emit(UpdateInodeEntry(id=ancestor.id, persistence_state=TO_BE_PERSISTED))
         context.emit(create_path.persisted(ancestor.id, results.at(path)))

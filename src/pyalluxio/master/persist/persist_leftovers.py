@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 
 from pyalluxio.errors import AlluxioError, NotLeader
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -44,7 +45,9 @@ Sighting = tuple[int, int | None, int | None]
 class Leftovers:
     """This cluster's files in the folders of all mounts."""
 
-    def __init__(self, master: FileSystemMaster) -> None:
+    def __init__(self, master: FileSystemMaster, latest_of: Callable[[int], int] = lambda file_id: file_id) -> None:
+        """latest_of  returns the file that appends have made of a version that is being persisted"""
+        self._latest_of = latest_of
         self._master = master
         self._seen: dict[str, Sighting] = {}  # by path
         self._has_failed = False  # the last check, for at least one storage
@@ -102,7 +105,7 @@ class Leftovers:
             # Checked after the listing, and for each file: one that began to wait meanwhile may use this content.
             await fence.confirm()
             with self._master.view() as context:
-                waits = context.tx.get(TO_BE_PERSISTED, file_id)
+                waits = context.tx.get(TO_BE_PERSISTED, self._latest_of(file_id))
                 inode = context.tx.get(INODES, file_id)
             is_whole = path.endswith(persist_path("", own, file_id))
             # An incomplete file, the directory of a multipart upload, or a file that is yet to be created.

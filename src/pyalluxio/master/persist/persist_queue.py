@@ -7,6 +7,9 @@ persisted.
 
 A million files may wait while an under storage is down, so no call visits all of them. Files are checked in turn; one
 that the asking worker cannot write is offered to a worker that can.
+
+An append gives its file a new id, and the task follows it, with its turn and its time. So appends share an upload.
+An upload that has begun goes on with the version that it was ordered for, and the rest is uploaded later.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from pyalluxio.retry import RetryPolicy
 ORDER_TIMEOUT_MS = 60_000
 # Extra time per byte for an assignment: 10 MB/s, slower than any usable storage.
 ORDER_MS_PER_BYTE = 1 / 10_000
+PATIENCE_MAX = 64
 RETRIES = RetryPolicy.endless(1_000, 60_000)
 # A storage that is full or read-only also refuses the next attempt, and each attempt writes the whole file.
 REFUSED_RETRIES = RetryPolicy.endless(60_000, 600_000)
@@ -47,6 +51,10 @@ class PersistTask(Struct, gc=False):
     ordered_until_ms: int = 0
     ordered_from: int | None = None  # a worker; None is the master itself
     turn: int = 0  # its position in the queue of turns
+    key: int = 0  # the id with which it was queued
+    ordered_id: int = 0  # the version of the latest assignment, and its length
+    ordered_bytes: int = 0
+    patience: int = 1  # a factor for the time of an assignment
 
     def is_free(self, now_ms: int) -> bool:
         return self.due_ms <= now_ms and self.ordered_until_ms <= now_ms
@@ -60,7 +68,8 @@ class PersistQueue:
         self._tasks: IdMap[PersistTask] = IdMap()
         # The order in which files are checked. A turn is valid if its task names it: others are dropped when reached.
         self._turns = NumberQueue()
-        self._ordered: dict[int, PersistTask] = {}
+        self._ordered: dict[int, PersistTask] = {}  # by key, like `_tasks`
+        self._grown: dict[int, PersistTask] = {}  # by their `file_id` and `ordered_id`, once these have changed
         self._offers: dict[int, deque[PersistTask]] = {}
         self._checked = 0  # how many of the tasks `expired` has checked in this round
         self._wait_ms_max = wait_ms_max
@@ -69,38 +78,72 @@ class PersistQueue:
         return len(self._tasks)
 
     def __contains__(self, file_id: int) -> bool:
-        return self._tasks.get(file_id) is not None
+        return self._task(file_id) is not None
+
+    def _task(self, file_id: int) -> PersistTask | None:
+        """Return the task of a file, or of the version that was assigned for it."""
+        task = self._grown.get(file_id) or self._tasks.get(file_id)
+        return task if task is not None and file_id in (task.file_id, task.ordered_id) else None
+
+    def outgrown(self, file_id: int) -> PersistTask | None:
+        """Return the task of an assigned version that appends have replaced."""
+        task = self._task(file_id)
+        return None if task is None or task.file_id == file_id else task
+
+    def follow(self, old_id: int, file_id: int, now_ms: int, wait_ms: int) -> None:
+        """Queue a file in the place of the one that it has grown from. Its oldest unstored byte waits `wait_ms`."""
+        if (task := self._task(old_id)) is None:
+            self.add(file_id, now_ms, wait_ms)
+            return
+        if task.ordered_id != old_id:
+            self._grown.pop(old_id, None)
+        elif task.ordered_until_ms:
+            task.due_ms = now_ms + wait_ms
+        task.file_id, self._grown[file_id] = file_id, task
+
+    def stored_part(self, file_id: int, now_ms: int) -> None:
+        """Record that an outgrown version is stored. Its task stays for the rest, and counts as new."""
+        if (task := self.outgrown(file_id)) is not None:
+            self.withdraw(file_id)
+            self._grown.pop(file_id, None)
+            task.since_ms, task.ordered_id, task.failures, task.refusals, task.is_final = now_ms, 0, 0, 0, False
 
     def add(self, file_id: int, now_ms: int, wait_ms: int = 0) -> None:
         """Queue a file; one that is queued already keeps its assignment and becomes due no later."""
-        task = self._tasks.get(file_id)
+        task = self._grown.get(file_id) or self._tasks.get(file_id)
         due_ms = now_ms + max(0, wait_ms)
         if task is None:
-            task = PersistTask(file_id, due_ms, now_ms)
+            task = PersistTask(file_id, due_ms, now_ms, key=file_id)
             self._tasks[file_id] = task
             task.turn = self._turns.put(file_id)
         else:
             task.due_ms, task.is_final = min(task.due_ms, due_ms), False
 
     def is_final(self, file_id: int) -> bool:
-        task = self._tasks.get(file_id)
+        task = self._task(file_id)
         return task is not None and task.is_final
 
     def is_due(self, file_id: int, at_ms: int) -> bool:
-        task = self._tasks.get(file_id)
+        task = self._task(file_id)
         return task is not None and task.due_ms <= at_ms
 
     def is_unassigned(self, file_id: int) -> bool:
         """Return whether a file is queued, and is not being written."""
-        return file_id in self and file_id not in self._ordered
+        return (task := self._task(file_id)) is not None and task.key not in self._ordered
 
     def ordered(self, now_ms: int) -> list[PersistTask]:
         """Return the files that are being written."""
         return [task for task in self._ordered.values() if task.ordered_until_ms > now_ms]
 
     def remove(self, file_id: int) -> None:
-        self._ordered.pop(file_id, None)
-        if self._tasks.pop(file_id) is not None and len(self._turns) > 2 * len(self._tasks):
+        """Remove a file, unless it has grown into another one."""
+        if (task := self._task(file_id)) is None or task.file_id != file_id:
+            return
+        self._tasks.pop(task.key)
+        self._ordered.pop(task.key, None)
+        self._grown.pop(file_id, None)
+        self._grown.pop(task.ordered_id, None)
+        if len(self._turns) > 2 * len(self._tasks):
             # Most turns are for removed files: dropping two turns per removal keeps the queue from growing.
             for _ in range(min(2, len(self._turns))):
                 self._next_turn()
@@ -118,6 +161,7 @@ class PersistQueue:
         self._tasks.clear()
         self._turns.clear()
         self._ordered.clear()
+        self._grown.clear()
         self._offers.clear()
 
     def take(
@@ -136,21 +180,28 @@ class PersistQueue:
                 examined += 1
                 length_bytes = wants(task.file_id)
                 if length_bytes is not None:
-                    task.ordered_until_ms = now_ms + ORDER_TIMEOUT_MS + int(length_bytes * ORDER_MS_PER_BYTE)
-                    task.ordered_from = worker_id
-                    self._ordered.pop(task.file_id, None)
-                    self._ordered[task.file_id] = task
+                    self._assign(task, worker_id, length_bytes, now_ms)
                     ordered.append(task.file_id)
             if len(ordered) >= count_max or examined >= EXAMINED_MAX:
                 break
         return ordered
+
+    def _assign(self, task: PersistTask, worker_id: int | None, length_bytes: int, now_ms: int) -> None:
+        if task.ordered_id != task.file_id:
+            self._grown.pop(task.ordered_id, None)
+            if task.ordered_until_ms:  # that upload no longer counts, and in a slow storage none would ever end
+                task.patience = min(2 * task.patience, PATIENCE_MAX)
+        task.ordered_until_ms = now_ms + task.patience * (ORDER_TIMEOUT_MS + int(length_bytes * ORDER_MS_PER_BYTE))
+        task.ordered_from, task.ordered_id, task.ordered_bytes = worker_id, task.file_id, length_bytes
+        self._ordered.pop(task.key, None)
+        self._ordered[task.key] = task
 
     def _candidates(self, worker_id: int | None) -> Iterator[PersistTask]:
         """Yield the files offered to a worker, then those whose turn it is, each at most once."""
         offers = None if worker_id is None else self._offers.get(worker_id)
         while offers:
             task = offers.popleft()
-            if self._tasks.get(task.file_id) is task:
+            if self._tasks.get(task.key) is task:
                 yield task
         for _ in range(min(PASSED_MAX, len(self._turns))):
             if not self._turns:
@@ -161,7 +212,7 @@ class PersistQueue:
 
     def offer(self, file_id: int, worker_id: int) -> None:
         """Offer a file to a worker that can write it, at its next call."""
-        task = self._tasks.get(file_id)
+        task = self._task(file_id)
         if task is not None:
             self._offers.setdefault(worker_id, deque(maxlen=OFFERS_MAX)).append(task)
 
@@ -175,7 +226,7 @@ class PersistQueue:
 
     def withdraw(self, file_id: int) -> None:
         """End the assignment of a file, so that it can be given again at once."""
-        if (task := self._ordered.pop(file_id, None)) is not None:
+        if (task := self._task(file_id)) is not None and self._ordered.pop(task.key, None) is not None:
             task.ordered_until_ms = 0
 
     def failed(self, file_id: int, now_ms: int, *, is_refused: bool = False, is_final: bool = False) -> None:
@@ -183,10 +234,10 @@ class PersistQueue:
 
         is_refused  the storage is full or read-only: the first pause is a minute
         """
-        task = self._tasks.get(file_id)
+        task = self._task(file_id)
         if task is not None:
             task.ordered_until_ms = 0
-            self._ordered.pop(file_id, None)
+            self._ordered.pop(task.key, None)
             task.failures += 1
             task.is_final = is_final
             task.refusals = task.refusals + 1 if is_refused else 0
@@ -205,7 +256,7 @@ class PersistQueue:
             task = self._tasks.get(file_id)
             if task is None or now_ms - task.since_ms < self._wait_ms_max or task.ordered_until_ms > now_ms:
                 continue
-            found.append(file_id)
+            found.append(task.file_id)
         # Those behind them have moved up.
         self._checked = max(0, self._checked - len(found))
         for file_id in found:

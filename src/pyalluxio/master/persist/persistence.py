@@ -23,8 +23,10 @@ from typing import Any, Protocol
 
 from msgspec import Struct, field
 
+from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly, UfsRefused, refusal_in
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
+from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import conflicts, older_version, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
@@ -33,10 +35,12 @@ from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Kind, Publication
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults, UfsStep
 from pyalluxio.master.persist import publish_together
+from pyalluxio.master.persist.outgrown_files import WrittenVersion
 from pyalluxio.master.persist.persist_leftovers import Leftovers
 from pyalluxio.master.persist.persist_queue import PersistQueue, PersistTask
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.state import features, inode_tree
+from pyalluxio.master.state.effects import FileGrew
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.tx import INODES, PUBLISHING, View
 from pyalluxio.master.state.tx import TO_BE_PERSISTED as WAITING
@@ -67,6 +71,8 @@ _NO_FAILURES: Mapping[int, str] = MappingProxyType({})
 
 
 RECENT_MAX = 10
+# A storage that cannot copy gets all of a file again, so a long one waits longer: a second for each of these.
+MERGED_BYTES_PER_S = 20 << 20
 
 
 class Attempt(Struct, frozen=True):
@@ -144,13 +150,16 @@ class Persistence:
         wait_ms_max: int,
         registration_count: Callable[[int], int] = lambda worker_id: 1,
         is_stored: Callable[[int], bool] = lambda block_id: False,
+        append_wait_ms: int = 0,
     ) -> None:
         """
         holders  the live workers that have a block
         registration_count  how often a worker has registered here: if this increased since its last assignment, it may
                             have restarted, and then it knows no assignments
         is_stored  whether a block is stored separately in the under storage, because no worker had space for it
+        append_wait_ms  how long appended bytes wait for further ones
         """
+        self._append_wait_ms = append_wait_ms
         self._master = master
         self._holders = holders
         self._write = write
@@ -192,10 +201,20 @@ class Persistence:
         counts = Counter(task.ordered_from for task in self.running())
         return {worker_id: (counts[worker_id], asked_ms) for worker_id, asked_ms in self._asked_ms.items()}
 
+    def latest_of(self, file_id: int) -> int:
+        """Return the file that appends have made of an assigned version; without any, that version."""
+        task = self._queue.outgrown(file_id)
+        return file_id if task is None else task.file_id
+
+    def outgrown_bytes(self, file_id: int) -> int | None:
+        """Return the length of an assigned version that appends have replaced."""
+        task = self._queue.outgrown(file_id)
+        return None if task is None else task.ordered_bytes
+
     def path_of(self, file_id: int) -> str:
         """Return the current path of a file; "" if it was deleted."""
         with self._master.view() as context:
-            inode = context.tx.get(INODES, file_id)
+            inode = context.tx.get(INODES, self.latest_of(file_id))
             return "" if inode is None else inode_tree.path_of(context.tx, inode)
 
     def reason_of(self, file_ids: Container[int]) -> str:
@@ -215,7 +234,7 @@ class Persistence:
 
     def _ended(self, file_id: int, path: str = "", error: object = "") -> None:
         """Record an attempt; the reason why a file cannot be persisted is logged once, however often it is tried."""
-        path, why = path or self.path_of(file_id), str(error)
+        file_id, path, why = self.latest_of(file_id), path or self.path_of(file_id), str(error)
         if not why:
             self.persisted_count += 1
             self._reasons.pop(file_id, None)
@@ -236,6 +255,7 @@ class Persistence:
     def stored(self, file_id: int, path: str) -> None:
         self._leave(file_id)
         self._ended(file_id, path)
+        self._queue.stored_part(file_id, self._now_ms())
 
     def repeat(self, file_id: int, why: str = "") -> None:
         """Assign a file again: at once, or after a pause if the attempt has failed for this reason."""
@@ -263,13 +283,16 @@ class Persistence:
         stored_at = stored_at or path
         await self._master.published.until_looked_up(path)  # it may be the version that the file has overwritten
         with self._master.view() as context:
-            inode = persist_done.waiting(context, file_id)
+            inode = persist_done.waiting(context, self.latest_of(file_id))
             if inode is None:
                 return False
-            changed = (stored_at, conflicts.kept_path(context, inode, path))
-        kept = await self._master.write(
-            None, lambda context: conflicts.set_aside(context, file_id, path, stored, stored_at), changed
-        )
+            changed = (stored_at, paths.parent(conflicts.kept_path(context, inode, path)))
+        async with self._master.locks.hold(changed, LOCK_TIMEOUT_S) as lock:
+            await self._master.pipeline.submit(lambda batch: None)  # appends from before the lock are committed
+            latest_id = self.latest_of(file_id)
+            kept = await self._master.write(
+                None, lambda context: conflicts.set_aside(context, latest_id, path, stored, stored_at), changed, lock
+            )
         if kept is not None:
             log.warning(
                 "Another program stored %s before the cluster's version was persisted. The stored version keeps the "
@@ -301,6 +324,14 @@ class Persistence:
             self.history.forget_failure(file_id)
         self._queue.add(file_id, self._now_ms(), wait_ms)
 
+    def follow(self, grown: FileGrew) -> None:
+        """Queue the version that an append has made. Call it before `forget_deleted` for the same commit."""
+        if grown.wait_ms is not None:
+            merged_ms = self._append_wait_ms + grown.length_bytes * 1000 // MERGED_BYTES_PER_S
+            self._queue.follow(grown.old_id, grown.inode_id, self._now_ms(), max(grown.wait_ms, merged_ms))
+            if why := self._reasons.pop(grown.old_id, ""):
+                self._reasons[grown.inode_id] = why
+
     def forget_deleted(self, changed: Iterable[int], read: Callable[[], View]) -> None:
         """Drop the deleted files among the inodes of a commit; they would count as waiting until they are due."""
         if queued := list(filter(self._queue.is_unassigned, changed)):
@@ -319,7 +350,9 @@ class Persistence:
         self._reasons.clear()
         self._began_ms = self._now_ms()
         self.history = PersistHistory()
-        sweeping = asyncio.create_task(Leftovers(self._master).run(self._look_for_leftovers), name="persist-leftovers")
+        sweeping = asyncio.create_task(
+            Leftovers(self._master, self.latest_of).run(self._look_for_leftovers), name="persist-leftovers"
+        )
         sweeping.add_done_callback(_log_mistake)
         try:
             await self._find_waiting()
@@ -416,6 +449,8 @@ class Persistence:
             if refusal := refusal_in(why):  # the worker does not try again by itself
                 is_refused = isinstance(refusal, (UfsRefused, ReadOnly))
                 self._queue.failed(file_id, self._now_ms(), is_refused=is_refused, is_final=True)
+            elif self._queue.outgrown(file_id) is not None:  # its blocks may be gone; the next attempt has the latest
+                self._queue.failed(file_id, self._now_ms())
         for file_id, why in list(failed.items())[-RECENT_MAX:]:
             self._ended(file_id, error=why)
         if persisted:
@@ -621,9 +656,7 @@ class Persistence:
             waits = inode is not None and inode.persistence_state == TO_BE_PERSISTED
             path = inode_tree.path_of(context.tx, inode) if inode is not None and waits else None
         if path is None:
-            # Deleted, or written twice: this attempt's temporary file is useless.
-            self._leave(file_id)
-            await self._discard(file_id)
+            await self._end_obsolete(file_id)
             return
         await self._master.published.until_looked_up(path)
         try:
@@ -632,9 +665,7 @@ class Persistence:
         except NotLeader:
             raise
         except FileDoesNotExist:
-            # Deleted while this waited for the lock.
-            self._leave(file_id)
-            await self._discard(file_id)
+            await self._end_obsolete(file_id)  # it was deleted or replaced while this waited for the lock
             return
         except AlluxioError as error:
             done, failure = False, StepResult(error=str(error))
@@ -649,6 +680,30 @@ class Persistence:
         else:
             self._queue.failed(file_id, self._now_ms(), is_refused=failure.is_refused)
             self._ended(file_id, path, f"It was written, but could not be renamed to its final name: {failure.error}")
+
+    async def _end_obsolete(self, file_id: int) -> None:
+        """Deal with the temporary file of a version that no longer waits: it is useless, unless that has only grown."""
+        try:
+            await self._publish_outgrown(file_id)
+        except NotLeader:
+            raise
+        except (ConditionFailed, FileDoesNotExist):
+            pass  # the publication has decided how the file goes on
+        except AlluxioError as error:
+            self.repeat(file_id, f"It was written, but could not be renamed to its final name: {error}")
+        self._leave(file_id)
+        await self._discard(file_id)
+
+    async def _publish_outgrown(self, file_id: int) -> None:
+        with self._master.view() as context:
+            length_bytes, inode = self.outgrown_bytes(file_id), persist_done.waiting(context, self.latest_of(file_id))
+            if length_bytes is None or inode is None:
+                return
+            ufs_path, mount = context.mounts.resolve(inode_tree.path_of(context.tx, inode))
+            temp_path = persist_path(mount.ufs_uri, persist_done.cluster_id(context), file_id)
+        written = WrittenVersion(self._master, lambda: self.latest_of(file_id), mount.mount_id, temp_path, length_bytes)
+        step = Step(isPersisted=True, fileId=file_id, ufsPath=ufs_path, length=length_bytes)
+        await self.publications.store(mount.mount_id, step, written)
 
     async def _make_way(self, file_id: int, path: str, *, is_taken: bool) -> bool:
         """Move a written file aside whose name, or that of a new directory above it, is taken in the storage.

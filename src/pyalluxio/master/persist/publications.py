@@ -142,7 +142,8 @@ class Publications:
         entry = PublicationEntry(
             step.fileId, step.number, kind.value, mount_id, target, length, step.contentHash, step.digest
         )
-        if kind is Kind.PERSISTED and not self._is_bucket(entry):
+        is_outgrown = self._waiting.latest_of(step.fileId) != step.fileId
+        if kind is Kind.PERSISTED and not (is_outgrown or self._is_bucket(entry)):
             raise InvalidArgument(f"{step.ufsPath} is not in a bucket: persist it under its temporary name.")
         entry.may_overwrite = kind is Kind.IN_PLACE and self._published.is_overwriting(step.fileId)
         if_file_id = step.ifFileId if step.HasField("ifFileId") else None
@@ -279,6 +280,10 @@ class Publications:
             self._published.add(publication)
         seen_hash = await self._look_first(publication, lock, asks_again)
         has_rival = any(each is not publication for each in self._published.at(entry.path, entry.file_id))
+
+        if entry.kind == Kind.PERSISTED:
+            await self._master.pipeline.submit(lambda batch: None)  # appends from before the lock are committed
+            lease.write = replace(lease.write, file_id=self._waiting.latest_of(entry.file_id))
 
         def grant(context: OpContext) -> tuple[PublicationEntry, bool]:
             if not is_repeated:

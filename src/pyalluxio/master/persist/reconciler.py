@@ -22,7 +22,7 @@ from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.storage.storage_health import StorageFailed
-from pyalluxio.master.ops import checks, older_version, persist_done, publish, write_through
+from pyalluxio.master.ops import append, checks, older_version, persist_done, publish, write_through
 from pyalluxio.master.ops.context import OpContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
 from pyalluxio.master.ops.publication_state import Content, Event, Found, Holder, Kind, Publication, State, Step
@@ -48,6 +48,8 @@ COMPARISON_WAIT_S = 5.0
 
 class WaitingFiles(Protocol):
     """What publications need of `Persistence`."""
+
+    def latest_of(self, file_id: int) -> int: ...
 
     def stored(self, file_id: int, path: str) -> None: ...
 
@@ -206,11 +208,18 @@ class Reconciler:
             if holder in (Holder.SUCCESSOR, Holder.OWNER):
                 file = lookup(context.tx, publication.entry.path).deepest
                 of_owner = self._master.read_context(context.tx, file.owner)
-                if file.persistence_state != PERSISTED and publish.is_private(of_owner, publication.entry):
+                if file.persistence_state != PERSISTED and self._has_grown_from(file.id, publication):
+                    holder = Holder.WAITING
+                elif file.persistence_state != PERSISTED and publish.is_private(of_owner, publication.entry):
                     holder = Holder.NOBODY  # as an older version, it could come back without its permissions
             waits = what is Found.OWN and holder in (Holder.WRITING, Holder.OTHER_WRITER)
             publication.awaited_id = lookup(context.tx, publication.entry.path).deepest.id if waits else None
         return publication.decide(what, holder, may_still_arrive=publication.look_count < len(PAUSES_S))
+
+    def _has_grown_from(self, file_id: int, publication: Publication) -> bool:
+        return (
+            publication.entry.kind == Kind.PERSISTED and self._waiting.latest_of(publication.entry.file_id) == file_id
+        )
 
     async def settle_report(self, publication: Publication, lock: PathLock) -> None:
         """Take the step of a publication whose writer has reported under this lock; mostly that needs no request."""
@@ -232,7 +241,7 @@ class Reconciler:
         fence = master.pipeline.fence()
         if self._published.open.get(publication.key) is not publication:
             return  # it was closed meanwhile, or belongs to an earlier leadership
-        if step is Step.PERSIST:
+        if step in (Step.PERSIST, Step.INHERIT):
             with master.view() as context:
                 parents = persist_done.parent_steps(context, entry.path)
             results = await master.under_storages.carry_out(parents, fence)
@@ -268,6 +277,9 @@ class Reconciler:
         entry, why = publication.entry, ""
         inode = inode_at(context.tx, entry.path)
         match step:
+            case Step.PERSIST if inode is not None and found is not None and inode.id != entry.file_id:
+                append.record_stored_part(context, inode, found.length_bytes, found.fingerprint)
+                persist_done.persist_ancestors(context, inode, entry.path, results)
             case Step.PERSIST if inode is not None and found is not None:
                 persist_done.record(context, inode, entry.path, found.fingerprint, results)
             case Step.RECORD if not paths.is_temporary(entry.path):  # there, any object goes with its file
@@ -277,6 +289,7 @@ class Reconciler:
                 publish.adopt(context, entry, found, folder, self._block_size_bytes)
             case Step.INHERIT if inode is not None and found is not None:
                 older_version.replace(context, inode, found.fingerprint)
+                persist_done.persist_ancestors(context, inode, entry.path, results)
             case Step.DISOWN:
                 write_through.leave_stored(context, entry.path, entry.file_id)
             case Step.REPEAT if inode is not None and content_of(found) is None and older_version.is_stored(inode):

@@ -42,6 +42,7 @@ from pyalluxio.master.blocks.workers import (
 )
 from pyalluxio.master.cluster.config_report import reported_properties
 from pyalluxio.master.ops import block_records
+from pyalluxio.wire.appends import EXTENSION_BLOCKS_MAX
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import problems_pb2
 from pyalluxio.wire.gen.common_pb2 import BuildVersion, Command, CommandType, Metric, MetricType, WorkerNetAddress
@@ -391,7 +392,10 @@ class BlockMasterWorkerService:
         self._blocks.check_leads()
         registry = self._blocks.registry
         self._blocks.check_registered(request.workerId)  # first: the journal must not get blocks of unknown workers
-        block_records.check_ids((request.blockId,))
+        block_ids = (request.blockId, *request.moreBlockIds)
+        block_records.check_ids(block_ids)
+        if len(block_ids) > EXTENSION_BLOCKS_MAX or len(set(map(file_id_of_block, block_ids))) > 1:
+            raise InvalidArgument(f"CommitBlock takes up to {EXTENSION_BLOCKS_MAX} blocks, which must be of one file.")
         metadata = self._blocks.metadata
         # An earlier leader may have reserved it; then its writer starts over with another block.
         lacks_file = metadata.is_reserved(request.blockId) or (
@@ -403,17 +407,14 @@ class BlockMasterWorkerService:
             raise FailedPrecondition(
                 f"Block {request.blockId} has {known} bytes, not {request.length}: this copy is deleted."
             )
-        registry.commit_block(
-            request.workerId,
-            request.blockId,
-            request.tierAlias,
-            request.mediumType,
-            request.usedBytesOnTier,
-            self._blocks.clock.now_ms(),
-        )
+        place, now_ms = (request.tierAlias, request.mediumType, request.usedBytesOnTier), self._blocks.clock.now_ms()
+        for block_id in block_ids:
+            registry.commit_block(request.workerId, block_id, *place, now_ms)
         if lacks_file:  # it may never get one
-            registry.unknown.watch((request.blockId,), self._blocks.clock.now_ms())
-        return pb.CommitBlockPResponse()
+            registry.unknown.watch(block_ids, now_ms)
+        elif request.moreBlockIds:
+            registry.unknown.watch(metadata.unknown_blocks(block_ids), now_ms)
+        return pb.CommitBlockPResponse(tookMoreBlocks=bool(request.moreBlockIds) or None)
 
     async def commit_block_in_ufs(
         self, request: pb.CommitBlockInUfsPRequest, call: Call

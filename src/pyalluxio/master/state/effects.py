@@ -33,6 +33,15 @@ class PersistFile(Struct, frozen=True):
     may_be_held: bool = False
 
 
+class FileGrew(Struct, frozen=True, gc=False):
+    """An append has replaced a file. `wait_ms` is as in `PersistFile`; None if the new one is not to be queued."""
+
+    old_id: int
+    inode_id: int
+    length_bytes: int
+    wait_ms: int | None
+
+
 class DeleteGivenUp(Struct, frozen=True):
     """A writer abandoned a file whose object the under storage could not delete: try again soon."""
 
@@ -62,4 +71,14 @@ class MountRemoved(Struct, frozen=True):
     mount: MountInfo
 
 
-Effect = FreeBlocks | BlockRecorded | PersistFile | DeleteGivenUp | PinChanged | PinsCleared | Moved | MountRemoved
+Effect = (
+    FreeBlocks
+    | BlockRecorded
+    | PersistFile
+    | FileGrew
+    | DeleteGivenUp
+    | PinChanged
+    | PinsCleared
+    | Moved
+    | MountRemoved
+)

@@ -29,6 +29,8 @@ QUOTA_PREFIX, PINNER = f"{FOLDER}.quota.", f"{FOLDER}.pinner"
 ACTING_USER = f"{FOLDER}.acting-user"
 # Set on the next version of a file whose name does not fit into a temporary one: that name (`ops/new_permissions.py`).
 VERSION_OF = f"{FOLDER}.version-of"
+# Set on the hidden file of an append: the version that it extends (`ops/append.py`).
+EXTENDS = f"{FOLDER}.extends"
 # Set on folders of which a child was forgotten (`loaded.py`).
 FORGOTTEN = f"{FOLDER}.forgotten"
 # Set on files: the version that the under storage has until it has this one (`ops/older_version.py`).

@@ -84,6 +84,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import copy_service
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
 from pyalluxio.worker.rpc.copy_service import CopyService
+from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.first_reads import FirstReadService
 from pyalluxio.worker.rpc.mending import Mender
 from pyalluxio.worker.rpc.owner_relay import OwnerRelay
@@ -481,6 +482,7 @@ def _service(
         ),
         ShortCircuit(blocks, reporting.commit, metrics),
         cache_requests,
+        Extending(blocks, reporting.commit_all, metrics),
     )
     return service, cache_requests
 

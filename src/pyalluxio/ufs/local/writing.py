@@ -44,6 +44,7 @@ log = logging.getLogger(__name__)
 
 _DEFAULT_ACL = "system.posix_acl_default"
 WRITE_BEHIND_BYTES = 4 << 20
+COPIED_AT_ONCE_BYTES = 64 << 20
 # The errors of FAT, and some network and FUSE mounts, for a second name of a file.
 _NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL, errno.EMLINK)
 
@@ -70,6 +71,15 @@ class LocalWriter(UfsWriter):
             own = await open_in_thread(os.close, os.dup, self._descriptor)
             self._unsynced_bytes, self._syncing = 0, asyncio.create_task(in_thread(_sync_and_close, own))
             self._syncing.add_done_callback(lambda done: done.cancelled() or done.exception())  # after `abort`
+
+    async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
+        copied_bytes = 0
+        while copied_bytes < length_bytes:
+            step = self._descriptor, local_path(path), length_bytes, content_hash, copied_bytes
+            if not (count := await in_thread(_copy_range, *step)):
+                break
+            copied_bytes += count
+        return copied_bytes
 
     async def _synced(self) -> None:
         """Raise the error of the latest sync: Linux reports it once, and the final fsync would succeed."""
@@ -149,6 +159,22 @@ def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:
     except OSError as error:
         error.filename = path
         raise
+
+
+def _copy_range(descriptor: int, path: str, length_bytes: int, content_hash: str, offset: int) -> int:
+    """Append a range of one version of a file; return its length. The file system may share its blocks."""
+    with contextlib.suppress(OSError, AttributeError):  # not every file system has that call, nor every Python
+        source = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        try:
+            count = os.copy_file_range(source, descriptor, min(COPIED_AT_ONCE_BYTES, length_bytes - offset), offset)
+            found = os.fstat(source)
+        finally:
+            os.close(source)
+        if (found.st_size, content_hash_of(found)) == (length_bytes, content_hash):
+            return count
+    os.ftruncate(descriptor, offset)
+    os.lseek(descriptor, offset, os.SEEK_SET)
+    return 0
 
 
 def _sync_and_close(descriptor: int) -> None:

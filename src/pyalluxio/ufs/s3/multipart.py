@@ -212,16 +212,24 @@ class S3Writer(UfsWriter):
     """
 
     def __init__(
-        self, objects: S3Requests, key: str, cut: Cut, parts_max: int, attributes: Attributes = NO_ATTRIBUTES
+        self,
+        objects: S3Requests,
+        key: str,
+        cut: Cut,
+        parts_max: int,
+        attributes: Attributes = NO_ATTRIBUTES,
+        *,
+        can_copy_parts: bool = False,
     ) -> None:
         self._objects = objects
         self._key = key
         self._attributes = attributes
         self._cut = cut
         self._parts_max = parts_max
+        self._can_copy_parts = can_copy_parts
         self._buffer = UploadBuffer()
         self._upload_id: str | None = None
-        self._parts: list[asyncio.Task[str]] = []
+        self._parts: list[asyncio.Future[str]] = []
         self._spare = SpareParts()
         self._length_bytes = 0
         self._needs_parts = False
@@ -230,6 +238,34 @@ class S3Writer(UfsWriter):
     def use_parts(self, part_bytes: int) -> None:
         if part_bytes <= CHOSEN_PART_BYTES_MAX:
             self._cut, self._needs_parts = Cut(max(part_bytes, PART_BYTES_MIN)), True
+
+    async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
+        """Copy the object at this key. Its parts are equal, as some services require, so a few bytes may be left."""
+        objects, count = self._objects, -(-length_bytes // CHOSEN_PART_BYTES_MAX)
+        if not self._can_copy_parts or length_bytes < PART_BYTES_MIN or count > self._parts_max // 2:
+            return 0
+        source, cut = await objects.head(self._key), Cut(length_bytes // count)
+        if source is None or (source.length_bytes, source.content_hash) != (length_bytes, content_hash):
+            return 0
+        upload_id = await objects.begin_upload(self._key, self._attributes)
+        copy = functools.partial(_copy_part, objects, source, self._key, upload_id)
+        ranges = enumerate(cut.ranges(count * cut.first_bytes), start=1)
+        try:
+            parts = [functools.partial(copy, number, *ends) for number, ends in ranges]
+            tags = await in_parallel(parts, COPIED_PARTS_AT_ONCE)
+            await _require_unchanged(objects, source)  # Ceph ignores the condition for the source
+        except BaseException as error:
+            await objects.abort_upload(self._key, upload_id)
+            if not isinstance(error, AlluxioError):
+                raise
+            log.info("%s is uploaded as a whole, since its first bytes cannot be copied: %s", self._key, error)
+            return 0
+        self._upload_id, self._cut, self._sums = upload_id, cut, None
+        self._spare.discard()
+        for tag in tags:
+            self._parts.append(asyncio.get_running_loop().create_future())
+            self._parts[-1].set_result(tag)
+        return count * cut.first_bytes
 
     @property
     def _is_whole(self) -> bool:
@@ -413,27 +449,11 @@ async def _copy_parts_once(
     attributes = await objects.attributes_of(source.key, about, with_tags=True)
     upload_id = await objects.begin_upload(target, attributes, source)
 
-    async def copy_part(number: int, begin: int, end: int) -> str:
-        part = await objects.ask(
-            "upload_part_copy",
-            source.key,
-            Key=target,
-            UploadId=upload_id,
-            PartNumber=number,
-            CopySource=objects.place_of(source.key),
-            CopySourceRange=f"bytes={begin}-{end - 1}",
-            **_condition(source),
-        )
-        if "ETag" not in part.get("CopyPartResult", {}):
-            # The service has treated the request as the upload of an empty part.
-            raise NotOffered(f"{source.key} was not copied: the service does not support copying parts.")
-        return str(part["CopyPartResult"]["ETag"])
-
     async def copy_part_patiently(number: int, begin: int, end: int) -> str:
         retry = Retry(PART_RETRIES)
         while True:
             try:
-                return await copy_part(number, begin, end)
+                return await _copy_part(objects, source, target, upload_id, number, begin, end)
             except UfsError as error:
                 if (pause_s := retry.delay_s()) is None:
                     raise
@@ -459,6 +479,25 @@ async def _copy_parts_once(
             there = "nothing" if found is None else f"{found.length_bytes} bytes"
             raise UfsError(f"The copy {target} of {source.key} has {there} instead of {source.length_bytes} bytes.")
     return content_hash
+
+
+async def _copy_part(
+    objects: S3Requests, source: Stored, target: str, upload_id: str, number: int, begin: int, end: int
+) -> str:
+    part = await objects.ask(
+        "upload_part_copy",
+        source.key,
+        Key=target,
+        UploadId=upload_id,
+        PartNumber=number,
+        CopySource=objects.place_of(source.key),
+        CopySourceRange=f"bytes={begin}-{end - 1}",
+        **_condition(source),
+    )
+    if "ETag" not in part.get("CopyPartResult", {}):
+        # The service has treated the request as the upload of an empty part.
+        raise NotOffered(f"{source.key} was not copied: the service does not support copying parts.")
+    return str(part["CopyPartResult"]["ETag"])
 
 
 async def _about(objects: S3Requests, source: Stored) -> tuple[dict[str, Any], int | None]:

@@ -547,7 +547,14 @@ class S3Objects(ObstoreObjects):
     ) -> UfsWriter:
         await self._store()  # the parts depend on the service
         limits = self._service.limits
-        return S3Writer(self, key, limits.of_upload(length_bytes), limits.parts_max, attributes)
+        return S3Writer(
+            self,
+            key,
+            limits.of_upload(length_bytes),
+            limits.parts_max,
+            attributes,
+            can_copy_parts=self._service.copies_parts,
+        )
 
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         await self._store()

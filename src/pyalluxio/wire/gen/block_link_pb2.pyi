@@ -67,3 +67,23 @@ class LinkBlockRequest(_message.Message):
 class LinkBlockResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class ExtendBlocksRequest(_message.Message):
+    __slots__ = ("fileId", "sourceFileId", "sourceLength", "blockBytes", "data", "crc32c")
+    FILEID_FIELD_NUMBER: _ClassVar[int]
+    SOURCEFILEID_FIELD_NUMBER: _ClassVar[int]
+    SOURCELENGTH_FIELD_NUMBER: _ClassVar[int]
+    BLOCKBYTES_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    CRC32C_FIELD_NUMBER: _ClassVar[int]
+    fileId: int
+    sourceFileId: int
+    sourceLength: int
+    blockBytes: int
+    data: bytes
+    crc32c: int
+    def __init__(self, fileId: _Optional[int] = ..., sourceFileId: _Optional[int] = ..., sourceLength: _Optional[int] = ..., blockBytes: _Optional[int] = ..., data: _Optional[bytes] = ..., crc32c: _Optional[int] = ...) -> None: ...
+
+class ExtendBlocksResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

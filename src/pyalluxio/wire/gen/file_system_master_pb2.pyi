@@ -325,7 +325,7 @@ class CreateFilePResponse(_message.Message):
     def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., knowsFileIds: _Optional[bool] = ..., onlyBlockId: _Optional[int] = ..., isDeferred: _Optional[bool] = ..., knowsIfFileId: _Optional[bool] = ..., publishesOnce: _Optional[bool] = ..., knowsDefaultMode: _Optional[bool] = ..., sessionRenewalMs: _Optional[int] = ...) -> None: ...
 
 class CreateFilePOptions(_message.Message):
-    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode", "session")
+    __slots__ = ("blockSizeBytes", "recursive", "mode", "replicationMax", "replicationMin", "replicationDurable", "writeTier", "writeType", "commonOptions", "persistenceWaitTime", "xattr", "xattrPropStrat", "overwrite", "checkS3BucketPath", "workerLocation", "replaceWhenComplete", "renewsWhileOpen", "hiddenUntilComplete", "lengthBytes", "withAllBlocks", "mayBeDeferred", "ifFileId", "hasDefaultMode", "unmaskedMode", "session", "appenderId", "appenderSendsBytes")
     class XattrEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -358,6 +358,8 @@ class CreateFilePOptions(_message.Message):
     HASDEFAULTMODE_FIELD_NUMBER: _ClassVar[int]
     UNMASKEDMODE_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
+    APPENDERID_FIELD_NUMBER: _ClassVar[int]
+    APPENDERSENDSBYTES_FIELD_NUMBER: _ClassVar[int]
     blockSizeBytes: int
     recursive: bool
     mode: _common_pb2.PMode
@@ -383,7 +385,9 @@ class CreateFilePOptions(_message.Message):
     hasDefaultMode: bool
     unmaskedMode: _common_pb2.PMode
     session: _session_pb2.Session
-    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ...) -> None: ...
+    appenderId: int
+    appenderSendsBytes: int
+    def __init__(self, blockSizeBytes: _Optional[int] = ..., recursive: _Optional[bool] = ..., mode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., replicationMax: _Optional[int] = ..., replicationMin: _Optional[int] = ..., replicationDurable: _Optional[int] = ..., writeTier: _Optional[int] = ..., writeType: _Optional[_Union[WritePType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., persistenceWaitTime: _Optional[int] = ..., xattr: _Optional[_Mapping[str, bytes]] = ..., xattrPropStrat: _Optional[_Union[XAttrPropagationStrategy, str]] = ..., overwrite: _Optional[bool] = ..., checkS3BucketPath: _Optional[bool] = ..., workerLocation: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., replaceWhenComplete: _Optional[bool] = ..., renewsWhileOpen: _Optional[bool] = ..., hiddenUntilComplete: _Optional[bool] = ..., lengthBytes: _Optional[int] = ..., withAllBlocks: _Optional[bool] = ..., mayBeDeferred: _Optional[bool] = ..., ifFileId: _Optional[int] = ..., hasDefaultMode: _Optional[bool] = ..., unmaskedMode: _Optional[_Union[_common_pb2.PMode, _Mapping]] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ..., appenderId: _Optional[int] = ..., appenderSendsBytes: _Optional[int] = ...) -> None: ...
 
 class CreateFilePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -64,7 +64,7 @@ class Answer(_message.Message):
     def __init__(self, grant: _Optional[_Union[Grant, _Mapping]] = ..., status: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Grant(_message.Message):
-    __slots__ = ("fileId", "expiresMs", "mountId", "ufsPath", "lengthBytes", "blockBytes", "mayOverflow", "contentHash", "owner", "group", "mode", "targetUfsPath", "newBlockId", "extendedFileId")
+    __slots__ = ("fileId", "expiresMs", "mountId", "ufsPath", "lengthBytes", "blockBytes", "mayOverflow", "contentHash", "owner", "group", "mode", "targetUfsPath", "newBlockId", "extendedFileId", "appendedBytes")
     FILEID_FIELD_NUMBER: _ClassVar[int]
     EXPIRESMS_FIELD_NUMBER: _ClassVar[int]
     MOUNTID_FIELD_NUMBER: _ClassVar[int]
@@ -79,6 +79,7 @@ class Grant(_message.Message):
     TARGETUFSPATH_FIELD_NUMBER: _ClassVar[int]
     NEWBLOCKID_FIELD_NUMBER: _ClassVar[int]
     EXTENDEDFILEID_FIELD_NUMBER: _ClassVar[int]
+    APPENDEDBYTES_FIELD_NUMBER: _ClassVar[int]
     fileId: int
     expiresMs: int
     mountId: int
@@ -93,7 +94,8 @@ class Grant(_message.Message):
     targetUfsPath: str
     newBlockId: int
     extendedFileId: int
-    def __init__(self, fileId: _Optional[int] = ..., expiresMs: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., lengthBytes: _Optional[int] = ..., blockBytes: _Optional[int] = ..., mayOverflow: _Optional[bool] = ..., contentHash: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., targetUfsPath: _Optional[str] = ..., newBlockId: _Optional[int] = ..., extendedFileId: _Optional[int] = ...) -> None: ...
+    appendedBytes: int
+    def __init__(self, fileId: _Optional[int] = ..., expiresMs: _Optional[int] = ..., mountId: _Optional[int] = ..., ufsPath: _Optional[str] = ..., lengthBytes: _Optional[int] = ..., blockBytes: _Optional[int] = ..., mayOverflow: _Optional[bool] = ..., contentHash: _Optional[str] = ..., owner: _Optional[str] = ..., group: _Optional[str] = ..., mode: _Optional[int] = ..., targetUfsPath: _Optional[str] = ..., newBlockId: _Optional[int] = ..., extendedFileId: _Optional[int] = ..., appendedBytes: _Optional[int] = ...) -> None: ...
 
 class DescriptorRequest(_message.Message):
     __slots__ = ("ticket", "blockId", "grant", "isLocked")

@@ -109,7 +109,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
         SUPERUSER: "ClearMetrics FreeWorker",
         NODE: "RemoveBlock MoveBlock",
     },
-    "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock StoreBlocks StoreAhead DropHeadStart"},
+    "pyalluxio.block.BlockLinkService": {WRITER: "LinkBlock ExtendBlocks StoreBlocks StoreAhead DropHeadStart"},
     "pyalluxio.block.FirstReadService": {READER: "GetLookedUp AwaitCached", NODE: "LookUp"},
     "pyalluxio.block.SmallBlockService": {READER: "GetBlock GetBlocks FetchAhead", WRITER: "PutBlock PutFile"},
     "pyalluxio.copy.CopyService": {NODE: "Copy"},

@@ -68,6 +68,7 @@ class Guard:
             "AsyncCache": self._cache,
             "Cache": self._cache,
             "DropHeadStart": self._drop_head_start,
+            "ExtendBlocks": self._extend_blocks,
             "FetchAhead": self._fetch_ahead,
             "GetLookedUp": self._looked_up,
             "LinkBlock": self._link_block,
@@ -239,6 +240,8 @@ class Guard:
         grant = await self._rights.answer(identity, Question(Kinds.WRITE_OBJECT, options.file_id, *place))
         options.file_id, options.ufs_path, options.target_ufs_path = grant.fileId, grant.ufsPath, grant.targetUfsPath
         options.owner, options.group, options.mode = grant.owner, grant.group, grant.mode
+        if options.extended_hash != grant.contentHash:
+            options.ClearField("extended_hash")  # the caller has to read the old bytes itself
 
     def _write_block(self, function: Function, requests: AsyncIterator[bytes], call: Call) -> Any:
         commands: list[Any] = []
@@ -279,6 +282,19 @@ class Guard:
 
     async def _link_block(self, request: Any, identity: Identity) -> None:
         await self._rights.require_all(identity, [Question(Kinds.WRITE_BLOCK, request.id), *_parts([request.sourceId])])
+
+    async def _extend_blocks(self, request: Any, identity: Identity) -> None:
+        grant = await self._block_grant(request.fileId - sequence_number(request.fileId), identity)
+        if not grant.extendedFileId or (grant.extendedFileId, grant.lengthBytes, grant.blockBytes) != (
+            request.sourceFileId,
+            request.sourceLength,
+            request.blockBytes,
+        ):
+            raise AccessDenied(
+                f"File {request.fileId} does not append to file {request.sourceFileId} with this length."
+            )
+        if request.data and len(request.data) != grant.appendedBytes:
+            raise AccessDenied(f"File {request.fileId} appends {grant.appendedBytes} bytes, not {len(request.data)}.")
 
     async def _store_blocks(self, request: Any, identity: Identity) -> None:
         await self._check_object(request.command.create_ufs_file_options, identity)

@@ -296,6 +296,15 @@ class BlockFiles:
             self._unlink(linked)
         return True
 
+    def link_pinned(self, source_path: str, path: str, length: int) -> None:
+        """Give a block's file the name of another block, and the mark of a writer's pin. Raises OSError."""
+        found = os.lstat(source_path)
+        if not stat.S_ISREG(found.st_mode) or found.st_size != length:
+            raise OSError(f"it is not a file of {length} bytes")
+        if not found.st_mode & PINNED_BIT:
+            os.chmod(source_path, self._permissions | PINNED_BIT)
+        os.link(source_path, path, follow_symlinks=False)
+
     def commit(self, location: Location, session_id: SessionId, block_id: BlockId, checksums: Checksums) -> None:
         """Give a written file its checksums and its block name. Raises Unavailable: it has another length."""
         self._commit(self.temporary_path(location, session_id, block_id), location, block_id, checksums)
@@ -347,6 +356,18 @@ class BlockFiles:
             with suppress(OSError):  # the file system has no attributes, or the file belongs to another user
                 os.setxattr(path, records.ATTRIBUTE, record)
                 return
+        self.store_beside(block_path, record)
+
+    def detach_checksums(self, location: Location, block_id: BlockId, checksums: Checksums) -> None:
+        """Move a block's checksums out of its file's attributes, which all names of that file share; if possible."""
+        path = self.block_path(location, block_id)
+        with suppress(OSError):
+            if records.ATTRIBUTE in os.listxattr(path):
+                self.store_beside(path, checksums.record())
+                os.removexattr(path, records.ATTRIBUTE)
+
+    def store_beside(self, block_path: str, record: bytes) -> None:
+        """Store the checksums for one name of a file. Raises OSError."""
         beside = record_path(block_path)
         self._make_folder(os.path.dirname(beside))
         self._unlink(beside)

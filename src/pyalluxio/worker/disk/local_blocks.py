@@ -104,6 +104,8 @@ class LocalBlocks:
         self.learn_pinner: Callable[[InodeId], Awaitable[None]] = _no_file
         # Replaces the damaged pieces in a range of a block: see `mending`.
         self.mend: Callable[[BlockId, int, int], Awaitable[None]] | None = None
+        # Returns a reader for a block of a version that appends have replaced: see `extensions`.
+        self.open_outgrown: Callable[[BlockId], Awaitable[BlockReader | None]] = _no_file
         # Blocks with damage that `mending` has found and not mended, the oldest first: a bit for each such piece.
         self.damaged: dict[BlockId, int] = {}
         # Has the masters informed soon, since a partial block has gained pages: see `reporting`.
@@ -320,6 +322,19 @@ class LocalBlocks:
 
         await self._know_payer(block_id, is_written=pin)
         return await self._reserve(block_id, reserve_bytes, reserve, is_written=pin, may_wait=may_wait)
+
+    async def reserve_in(self, location: Location, session_id: SessionId, lengths: dict[BlockId, int]) -> None:
+        """Create pinned blocks of one file in the store, for files that a directory has already. Raises OutOfSpace."""
+
+        async def reserve() -> None:
+            for block_id, length in lengths.items():
+                if self.store.temporary(block_id) is None:
+                    self.store.shares.expect(block_id, current_user())
+                    if not self.store.has_room(location, length):
+                        await self._evict_ahead(block_id, length, location, pin=True)
+                    self._delete(self.store.create(session_id, block_id, length, pin=True, location=location).evicted)
+
+        await self._attempt(reserve, may_unpin=True)
 
     async def _know_payer(self, block_id: BlockId, *, is_written: bool = False) -> None:
         if self.store.needs_pinner(block_id, is_written=is_written):
@@ -614,6 +629,8 @@ class LocalBlocks:
             self.unlock(block)
             raise
         if opened is not None:
+            if opened.checksums is not None and opened.checksums.length_bytes < block.length_bytes:
+                self.store.shorten(block, opened.checksums.length_bytes)
             return BlockReader(self, block, disk, opened)
         self.unlock(block)
         self._drop_damaged(block)
@@ -672,8 +689,8 @@ class LocalBlocks:
             await self.remove(block_id)
 
     async def _keep_cut(self, block: CommittedBlock, length_bytes: int) -> bool:
-        """Keep a short block that a client wrote, if its checksums can tell the pieces that are left."""
-        if block.length_bytes > length_bytes or not self.store.has_creation_pin(block.block_id):
+        """Keep a block whose checksums have that length, if an append has extended its file or a client wrote it."""
+        if block.length_bytes < length_bytes and not self.store.has_creation_pin(block.block_id):
             return False
         try:
             reader = await self.open_reader(block.block_id, is_use=False)
@@ -685,6 +702,8 @@ class LocalBlocks:
         checksums, found_bytes = reader.file.checksums, block.length_bytes
         if not found_bytes or checksums is None or checksums.length_bytes != length_bytes:
             return False
+        if found_bytes == length_bytes:
+            return True
         if (evicted := self.store.lengthen(block, length_bytes)) is None:
             return False
         self._delete(evicted)
@@ -854,7 +873,7 @@ async def _all_files(file_ids: Sequence[InodeId]) -> Collection[InodeId]:
     return file_ids
 
 
-async def _no_file(file_id: InodeId) -> None:
+async def _no_file(file_id: int) -> None:
     return None
 
 

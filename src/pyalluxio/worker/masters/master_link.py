@@ -188,8 +188,12 @@ class MasterLink(ReportCalls):
         used_bytes: int,
         *,
         needs_file: bool = False,
-    ) -> None:
-        """Commit a block at the master; `used_bytes` is for the whole tier. `needs_file`: without one it is freed."""
+        more_ids: Sequence[int] = (),
+    ) -> bool:
+        """Commit a block at the master; `used_bytes` is for the whole tier. `needs_file`: without one it is freed.
+
+        Returns whether the master has also taken `more_ids`, which are blocks of the same file on the same medium.
+        """
         request = blocks_pb.CommitBlockPRequest(
             workerId=worker_id,
             usedBytesOnTier=used_bytes,
@@ -198,8 +202,9 @@ class MasterLink(ReportCalls):
             length=length_bytes,
             mediumType=medium,
             needsFile=needs_file or None,
+            moreBlockIds=more_ids,
         )
-        await self.call(method(BLOCKS, "CommitBlock"), request)
+        return bool((await self.call(method(BLOCKS, "CommitBlock"), request)).tookMoreBlocks)
 
     async def workers_in_service(self) -> set[int]:
         """Return the ids of the workers that may get new blocks."""

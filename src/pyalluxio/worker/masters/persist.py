@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from typing import Any
 
@@ -35,6 +35,7 @@ from pyalluxio.obs.request_id import count_for
 from pyalluxio.retry import RetryPolicy, is_retryable
 from pyalluxio.ufs import ConditionFailed, CreateOptions, UfsWriter, attributes, fingerprint
 from pyalluxio.ufs.digest import Digest
+from pyalluxio.wire.appends import stored_part_of
 from pyalluxio.worker import metrics as counters
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.masters.master_link import MasterLink, PersistOrder
@@ -216,12 +217,19 @@ class Persister:
             return await self._publish(order, order.info)
         path, mount = order.temp_ufs_path, await self._mounts.get(info.mountId)
         options = replace(_options_of(info), is_provisional=True)
-        async with aclosing(self._content(order, info, mount)) as parts:
-            if info.length <= _COPY_BYTES:
+        if info.length <= _COPY_BYTES:
+            async with aclosing(self._content(order, info)) as parts:
                 status = await mount.ufs.write(path, b"".join([part async for part in parts]), options)
-            else:
-                await _write_parts(await mount.ufs.create(path, options), parts)
-                status = await mount.ufs.status(path)
+            self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, info.length, mount.uri)
+        else:
+            writer = await mount.ufs.create(path, options)
+            try:
+                await self._fill(writer, order, info, mount)
+                await writer.close()
+            except BaseException:
+                await writer.abort()
+                raise
+            status = await mount.ufs.status(path)
         if status is None or status.length_bytes != info.length:
             raise UfsError(f"{path} does not have {info.length} bytes after it was written.")
         log.debug("Wrote file %d to %s for the master to publish", order.file_id, path)
@@ -232,11 +240,9 @@ class Persister:
         mount = await self._mounts.get(info.mountId)
         publication = Publication(self._ask_master, info.mountId, info.ufsPath, order.file_id, "")
         writer = await mount.ufs.create(info.ufsPath, _options_of(info))
-        digest = Digest(writer)
+        digest = Digest()
         try:
-            async with aclosing(self._content(order, info, mount)) as parts:
-                async for part in parts:
-                    await digest.write(part)
+            await self._fill(writer, order, info, mount, digest)
             async with publication.agreed(info.length, await writer.expected_hash(), digest) as published:
                 published.content_hash = await writer.close(condition=published.condition)
                 published.length_bytes = info.length
@@ -260,11 +266,27 @@ class Persister:
         except NotFound:
             return None
 
-    async def _content(self, order: PersistOrder, info: Any, mount: Mount) -> AsyncGenerator[bytes, None]:
+    async def _fill(
+        self, writer: UfsWriter, order: PersistOrder, info: Any, mount: Mount, digest: Digest | None = None
+    ) -> None:
+        """Write the content of a file. What the storage has of one that has grown is copied there, if it can be."""
+        stored, copied_bytes = None if order.info is None else stored_part_of(order.info.xattr, order.file_id), 0
+        if stored is not None and info.ufsPath:
+            copied_bytes = await writer.copy_start(*stored, info.ufsPath)
+        async with aclosing(self._content(order, info)) as parts:
+            async for part in parts:
+                if digest is not None:
+                    await digest.write(part)
+                rest, copied_bytes = part[copied_bytes:], max(0, copied_bytes - len(part))
+                await (writer.write(rest) if rest else asyncio.sleep(0))
+                self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(rest), mount.uri)
+
+    async def _content(self, order: PersistOrder, info: Any) -> AsyncGenerator[bytes, None]:
         """Yield the bytes of a file in parts. Raises BlockDoesNotExist; Unavailable: they are not its length."""
         length_bytes = 0
         for block_id in order.block_ids or info.blockIds:
             reader = await self._blocks.open_reader(BlockId(block_id))
+            reader = reader or await self._blocks.open_outgrown(BlockId(block_id))
             if reader is None:
                 raise BlockDoesNotExist(f"Block {block_id} is not on this worker.")
             try:
@@ -272,9 +294,7 @@ class Persister:
                 if length_bytes > info.length:
                     break
                 for position in range(0, reader.length_bytes, _COPY_BYTES):
-                    data = await reader.read(position, min(_COPY_BYTES, reader.length_bytes - position))
-                    yield data
-                    self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), mount.uri)
+                    yield await reader.read(position, min(_COPY_BYTES, reader.length_bytes - position))
             finally:
                 reader.close()
         if length_bytes != info.length:
@@ -284,13 +304,3 @@ class Persister:
 def _options_of(info: Any) -> CreateOptions:
     xattr = attributes.of_object(info.xattr)
     return CreateOptions(info.owner, info.group, info.mode & 0o777, length_bytes=info.length, xattr=xattr)
-
-
-async def _write_parts(writer: UfsWriter, parts: AsyncIterator[bytes]) -> None:
-    try:
-        async for part in parts:
-            await writer.write(part)
-        await writer.close()
-    except BaseException:
-        await writer.abort()
-        raise

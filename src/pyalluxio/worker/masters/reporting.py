@@ -14,7 +14,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from typing import Any
 
@@ -193,6 +193,25 @@ class Reporting:
         with suppress(AlluxioError, TimeoutError):
             async with asyncio.timeout(REPORT_WAIT_S):
                 await asyncio.wait([(await self._leading_reporter()).report_now()])
+
+    async def commit_all(self, blocks: Sequence[CommittedBlock]) -> None:
+        """Like `commit_small` for the blocks of a file whose length is announced, with one call for each directory."""
+        with ExitStack() as committing:
+            for block in blocks:
+                committing.enter_context(self._orders.committing(block.block_id))
+            for where in dict.fromkeys(block.location for block in blocks):
+                *others, last = group = [block for block in blocks if block.location == where]
+                place = where.tier_alias, where.medium, self._blocks.store.used_bytes_on_tiers()[where.tier_alias]
+                with suppress(NotFound):  # `commit_small` registers this worker again
+                    more_ids = [block.block_id for block in others]
+                    if others and await self._link.commit_block(
+                        self.worker_id, last.block_id, last.length_bytes, *place, needs_file=True, more_ids=more_ids
+                    ):
+                        continue
+                for block in group:
+                    await self.commit_small(block)
+        for reporter in self._answering_standbys():
+            reporter.report_soon()
 
     async def _commit_at_leader(self, block: CommittedBlock, *, needs_file: bool = False) -> None:
         called = self._link.called

@@ -147,6 +147,7 @@ class ReadStreams:
             if not options.ufs_path:
                 raise
             reader = None
+        reader = reader or await self._blocks.open_outgrown(block_id)
         if reader is not None:
             if request.isForMending:
                 reader.file.checksums = None  # the other worker picks the good pieces by its own

@@ -14,6 +14,7 @@ from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc import stream_calls
 from pyalluxio.worker.rpc.batched_reads import small_ranges
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
+from pyalluxio.worker.rpc.extending import Extending
 from pyalluxio.worker.rpc.freeing import free_all
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.short_circuit import ShortCircuit
@@ -37,6 +38,7 @@ class BlockWorkerService:
     put_block: Callable[..., Any]
     put_file: Callable[..., Any]
     link_block: Callable[..., Any]
+    extend_blocks: Callable[..., Any]
     store_blocks: Callable[..., Any]
     store_ahead: Callable[..., Any]
     drop_head_start: Callable[..., Any]
@@ -54,6 +56,7 @@ class BlockWorkerService:
         writes: WriteStreams,
         short_circuit: ShortCircuit,
         cache_requests: CacheRequests,
+        extending: Extending,
     ) -> None:
         self._blocks = blocks
         self._metrics = metrics
@@ -67,6 +70,7 @@ class BlockWorkerService:
         self.put_block = writes.put_block
         self.put_file = writes.put_file
         self.link_block = writes.link_block
+        self.extend_blocks = extending.extend_blocks
         self.store_blocks = writes.store_blocks
         self.store_ahead = writes.head_starts.store_ahead
         self.drop_head_start = writes.head_starts.drop_head_start

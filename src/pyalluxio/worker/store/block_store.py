@@ -81,6 +81,11 @@ class BlockStore(BlockSpace):
             self._resize(block, length_bytes)
         return evicted
 
+    def shorten(self, block: CommittedBlock, length_bytes: int) -> None:
+        """Give its real length to a block that was adopted with a file which an append has extended."""
+        if self._committed.get(block.block_id) is block:
+            self._resize(block, length_bytes)
+
     def has_room(self, location: Location, length_bytes: int) -> bool:
         """Return whether `length_bytes` fit into a directory without eviction."""
         return length_bytes <= self._directories[location].available_bytes

@@ -54,6 +54,13 @@ class UfsFile:
         self._metrics.add(counters.BYTES_WRITTEN_PER_UFS, len(data), self._mount.uri)
 
     async def copy(self, part: Any) -> None:
+        options = self._options
+        if options.extended_hash and part.block_id == options.if_file_id and not self.position:
+            self._writer = self._writer or await self._create()
+            old_path = self._mount.path_below(options.target_ufs_path)
+            self.position = await self._writer.copy_start(part.length, options.extended_hash, old_path)
+            self._digest = None if self.position else self._digest
+            return
         async for piece in self._source.pieces(part):
             await self._append(memoryview(piece))
 

@@ -16,6 +16,7 @@ from pyalluxio.errors import (
     FailedPrecondition,
     FileAlreadyExists,
     FileDoesNotExist,
+    InvalidArgument,
     InvalidPath,
 )
 from pyalluxio.journal.entries import NOT_PERSISTED
@@ -33,6 +34,7 @@ from pyalluxio.master.namespace.storage.storage_findings import Loading
 from pyalluxio.master.namespace.sync.sync_tasks import SyncTasks
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Needs, StorageFailed, Wanted
 from pyalluxio.master.ops import (
+    append,
     checks,
     create_file,
     create_protocol,
@@ -44,6 +46,7 @@ from pyalluxio.master.ops import (
 )
 from pyalluxio.master.ops.create_directory import lacks_only_write_permission
 from pyalluxio.master.ops.create_file import CreateFileRequest
+from pyalluxio.master.ops.create_path import XAttrPropagation
 from pyalluxio.master.ops.create_protocol import CreateProtocol, Writer
 from pyalluxio.master.ops.create_whole_file import ReservedFile
 from pyalluxio.master.ops.delete import DeleteRequest, may_skip_listing
@@ -123,12 +126,15 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(call.user) as context:
             create_file.check_limits(context, creation, writer.length_bytes)
             publishes_once = features.is_on(context.tx, features.Feature.PUBLICATIONS)
+            is_append = request.options.HasField("appenderId") and features.is_on(context.tx, features.Feature.APPENDS)
+        if is_append:
+            await self._begin_append(call.user, creation, writer, request.options)
         await self._metadata.load_before_claim(paths.parent(creation.path))
         await replaced_permissions.load_overwritten(self._master, self._metadata, call.user, creation)
         if creation.write_type.is_through:
             loading = requests.metadata_wanted(request.options.commonOptions)
             await self._prepare_through(call.user, creation, loading)
-        else:
+        elif not is_append:  # whose writer has just asked for the status
             await self._sync(request, creation.path, creation.write_type)
         if creation.write_type.is_async and not creation.overwrite:
             await self._unlisted.check_free(call.user, creation)
@@ -136,7 +142,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         may_replace = creation.overwrite and not creation.write_type.is_through and not self._is_free(creation.path)
         with self._metadata.creating(creation.path, is_directory=False):
             reply = await self._create(call.user, creation, writer)
-        if creation.overwrite and not is_only_here:
+        if is_append:  # it replaces only the version that it extends: any other object is a rival, and stays
+            self._master.append_turns.writes(creation.path, request.options.appenderId, reply.fileInfo.fileId)
+        elif creation.overwrite and not is_only_here:
             self._master.published.overwrite(reply.fileInfo.fileId)
             if may_replace:
                 self._overwritten.look(creation.path, reply.fileInfo.fileId)
@@ -150,6 +158,19 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
         return reply
+
+    async def _begin_append(
+        self, user: str, request: CreateFileRequest, writer: Writer, options: messages.CreateFilePOptions
+    ) -> None:
+        """Check an append, let its request record the file that it extends, and wait for its turn."""
+        if writer.if_file_id is None:
+            raise InvalidArgument(f'An append to "{request.path}" needs ifFileId and hiddenUntilComplete.')
+        with self._master.view(user) as context:
+            append.check(context, request.path)
+        request.xattr = request.xattr | append.Extends(writer.if_file_id, options.persistenceWaitTime).as_xattr()
+        request.xattr_propagation, request.permissions_of = XAttrPropagation.LEAF_NODE, request.path
+        await self._master.published.until_looked_up(request.path)  # only the old version can record what it replaces
+        await self._master.append_turns.take(request.path, options.appenderId, options.appenderSendsBytes)
 
     def _is_free(self, path: str) -> bool:
         """Return whether the storage lacked a path within its maximum age. A file that appears later is a conflict."""
@@ -351,6 +372,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
     async def remove(self, request: Any, call: Call) -> Any:
         wanted = requests.delete_request(request)
         file_id = wanted.unfinished_id
+        if file_id is not None:
+            self._master.append_turns.ended(file_id)
         if file_id is not None and self._master.give_up_reserved(file_id, wanted.path, call.user):
             return messages.DeletePResponse()
         is_awaited = not wanted.recursive and self._master.reserved.has_any_in(wanted.path)

@@ -9,7 +9,7 @@ from typing import Any
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
-from pyalluxio.master.ops import get_status, live_writers
+from pyalluxio.master.ops import append, get_status, live_writers
 from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
@@ -18,6 +18,7 @@ from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import of_object
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.nested_mounts import text_of
+from pyalluxio.wire.appends import with_stored_part
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -86,9 +87,12 @@ class FileSystemMasterWorkerService:
 
     def get_file_info(self, request: Any, call: Call) -> Any:
         with self._master.view(call.user) as context:
-            info = get_status.by_id(context, request.fileId)
+            info = get_status.by_id(context, self._persistence.latest_of(request.fileId))
         message = file_info_message(info)
         message.mode = info.acl.masked_mode  # the worker stores the file with it
+        if (length_bytes := self._persistence.outgrown_bytes(request.fileId)) is not None:
+            message.fileId, message.length = request.fileId, length_bytes  # its order has its blocks
+            del message.blockIds[:], message.fileBlockInfos[:]
         return messages.GetFileInfoPResponse(fileInfo=message)
 
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
@@ -149,6 +153,8 @@ def _persist_file(order: Order) -> Any:
         mode=inode.acl.masked_mode,
         xattr=of_object(inode.xattr),
     )
+    if (stored := append.stored_part(inode)) is not None:
+        info.xattr.update(with_stored_part(inode.id, stored))
     if order.ufs_path:
         info.ufsPath = order.ufs_path
     return messages.PersistFile(

@@ -21,12 +21,13 @@ from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, write_through
+from pyalluxio.master.ops import checks, older_version, write_through
+from pyalluxio.master.ops.append import Extends
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
-from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.inode_tree import lookup, path_of
+from pyalluxio.master.state.tx import BLOCKS, INODES
 from pyalluxio.ufs import fingerprint
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.auth.grants import KEY_BYTES, NEW_BLOCK_VALID_MS, QUESTIONS_MAX, VALID_MS, GrantKey
@@ -146,16 +147,31 @@ class GrantService:
             if holder != context.user or not checks.credential_permits(context, file.request.path, WRITE):
                 raise checks.denied_id(context.user, WRITE, file_id)
             path, block_count = file.request.path, len(file.block_ids)
+            old, length_bytes = _extended(context, file.request.xattr), file.length_bytes
         else:
             path = checks.check_file(context, file_id, WRITE)
             inode = _inode(context, file_id)
             if inode.completed:
                 raise AccessDenied(f"Block {block_id} belongs to a complete file, which cannot be changed.")
-            block_count = len(inode.block_ids)
+            block_count, old = len(inode.block_ids), _extended(context, inode.xattr)
+            length_bytes = 0 if old is None else sum(context.tx.get(BLOCKS, each) or 0 for each in inode.block_ids)
         if sequence_number(block_id) >= block_count:
             raise AccessDenied(f"Block {block_id} does not belong to its file: ask the master for a new block first.")
         mount = context.mounts.mount_of(path)
-        return Grant(fileId=file_id, mountId=mount.mount_id, mayOverflow=not mount.read_only)
+        grant = Grant(fileId=file_id, mountId=mount.mount_id, mayOverflow=not mount.read_only)
+        if old is not None:
+            grant.extendedFileId, grant.appendedBytes = old.id, length_bytes - old.length_bytes
+            grant.lengthBytes, grant.blockBytes = old.length_bytes, old.block_size_bytes
+        return grant
+
+
+def _extended(context: ReadContext, xattr: dict[str, bytes] | None) -> Inode | None:
+    """Return the file to which a new one with these attributes appends. Raises AccessDenied: it may not be read."""
+    extends = Extends.of(xattr)
+    if extends is None or (old := context.tx.get(INODES, extends.file_id)) is None:
+        return None
+    checks.check_file(context, old.id, READ)
+    return old
 
 
 def _inode(context: ReadContext, inode_id: int) -> Inode:
@@ -185,9 +201,12 @@ def _to_write_object(context: ReadContext, question: Any) -> Any:
     if inode.persistence_state != PERSISTED:
         raise AccessDenied(f'"{path}" was not created to be written through, so it gets no object from its writer.')
     target = question.targetUfsPath and _new_object(context, question.mountId, question.targetUfsPath)
+    old = _extended(context, inode.xattr)
+    is_at_target = old is not None and context.mounts.resolve(path_of(context.tx, old)).ufs_path == target
     return Grant(
         fileId=inode.id,
         ufsPath=ufs_path,
+        contentHash=older_version.hash_in(old.ufs_fingerprint) if old is not None and is_at_target else None,
         targetUfsPath=target,
         owner=inode.owner,
         group=inode.group,

@@ -1,0 +1,249 @@
+"""Appends to whatever file a path has, exactly once.
+
+Each attempt reads the file's status, and writes the next version of exactly that file. It fails if another writer was
+faster, a worker has died or the leader has changed, and sometimes without a known outcome. The next status tells: if it
+has the append's mark, the append is done, and otherwise it is repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+from collections.abc import AsyncIterator, Collection
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pyalluxio.client import options as request_options
+from pyalluxio.client.append import marks
+from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
+from pyalluxio.client.append.marks import Mark
+from pyalluxio.client.options import WRITE_TYPES, one_of
+from pyalluxio.client.write import placement
+from pyalluxio.client.write.attempt import WriteOptions
+from pyalluxio.client.write.plan import WRITTEN_THROUGH
+from pyalluxio.client.write.whole_file import write_whole
+from pyalluxio.errors import (
+    Aborted,
+    AlluxioError,
+    AlreadyExists,
+    DeadlineExceeded,
+    FileIncomplete,
+    FileReplaced,
+    InvalidArgument,
+    IsDirectory,
+    NotFound,
+    ResourceExhausted,
+    Unavailable,
+)
+from pyalluxio.retry import Retry, now_s
+
+if TYPE_CHECKING:
+    from pyalluxio.client.file_info import FileInfo, WorkerAddress
+    from pyalluxio.client.path_calls import PathCalls
+    from pyalluxio.client.write.file_writer import AsyncFileWriter
+
+log = logging.getLogger(__name__)
+
+# The loser of a race has the next turn at the master, so it does not pause before its first repetitions.
+REPEATED_AT_ONCE = 3
+# A file that lacks a replica is copied as a whole to get it back. That may fail for minutes while a worker is dead.
+REPAIR_PAUSE_S = 60.0
+_NOT_FOR_APPENDS = ("overwrite", "length_bytes")
+
+
+class Appended(NamedTuple):
+    """A version of a file that has the appended bytes; at its end, unless the call was a repetition."""
+
+    file_id: int
+    origin_id: int
+    length: int
+
+
+class Target(NamedTuple):
+    """The file to append to; the fields are the arguments of `AsyncFileSystem.append`."""
+
+    path: str
+    if_file_id: int | None
+    if_origin_id: int | None
+    create: bool
+
+    def check(self, found: FileInfo | None) -> None:
+        """Raise FileReplaced unless the conditions hold."""
+        ids = (None, None) if found is None else (found.file_id, found.origin_id)
+        for expected, actual in zip((self.if_file_id, self.if_origin_id), ids, strict=True):
+            if expected is not None and expected != actual:
+                raise FileReplaced.at(self.path, expected)
+
+
+class Appender:
+    """The appends of one client. Those to one path run in the order of their calls."""
+
+    def __init__(self, fs: PathCalls) -> None:
+        self._fs = fs
+        self._last_mark = Mark(secrets.randbits(marks.NUMBER_BITS), 0)
+        self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by path, with the number of calls that need it
+        self._repairs_after_s = 0.0
+
+    async def append(
+        self, target: Target, data: Any, mark: tuple[int, int] | None, options: dict[str, Any]
+    ) -> Appended:
+        """See `AsyncFileSystem.append`."""
+        if mark is not None and not all(0 <= number < 1 << marks.NUMBER_BITS for number in mark):
+            raise InvalidArgument(f"Invalid mark {mark}: both numbers must be between 0 and 2**63 - 1.")
+        for name in options.keys() & _NOT_FOR_APPENDS:
+            raise TypeError(f"append() got an unexpected keyword argument {name!r}")
+        new = NewBytes(data)
+        async with self._in_order(target.path):
+            self._last_mark = Mark(self._last_mark.writer_id, self._last_mark.sequence + 1)
+            return await self._until_done(target, new, Mark(*mark or self._last_mark), options)
+
+    @asynccontextmanager
+    async def _in_order(self, path: str) -> AsyncIterator[None]:
+        lock, count = self._locks.get(path) or (asyncio.Lock(), 0)
+        self._locks[path] = lock, count + 1
+        try:
+            async with lock:
+                yield
+        finally:
+            if count := self._locks.pop(path)[1] - 1:
+                self._locks[path] = lock, count
+
+    async def _until_done(self, target: Target, new: NewBytes, mark: Mark, options: dict[str, Any]) -> Appended:
+        races, failures, lost_count = self._fs._master.retry(), Retry(placement.RESTARTS), 0
+        failed: set[WorkerAddress] = set()
+        doubt: tuple[FileInfo, AlluxioError] | None = None  # the first attempt whose outcome is unknown
+        is_cache_full = False
+        while True:
+            old = await self._status(target)
+            if old is not None and self._has_taken_place(old, mark):
+                return Appended(old.file_id, old.origin_id, old.length)
+            if doubt is not None and not _would_show(old, doubt[0]):
+                raise Unavailable(
+                    f"{target.path} was replaced while the outcome of an append to it was unknown. Read it to learn "
+                    f"whether it has the bytes. The append had failed with: {doubt[1]}"
+                ) from doubt[1]
+            target.check(old)
+            if old is None:
+                try:
+                    return await self._create(target.path, new, mark, options)
+                except AlreadyExists:
+                    if (lost_count := lost_count + 1) > REPEATED_AT_ONCE and not await failures.wait():
+                        raise
+                    continue
+            if not new.length:
+                return Appended(old.file_id, old.origin_id, old.length)
+            writing, holders = await self._plan(old, new, options, failed, is_cache_full=is_cache_full)
+            extension = Extension(self._fs, old, new, writing, holders)
+            try:
+                return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
+            except AlluxioError as error:
+                log.debug("An append to %s has failed, and may be repeated: %s", target.path, error)
+                is_lost = isinstance(error, Aborted | AlreadyExists)
+                if extension.may_have_won and not is_lost and (writing.is_through or not isinstance(error, NotFound)):
+                    doubt = doubt or (old, error)
+                if is_lost:
+                    if (lost_count := lost_count + 1) > REPEATED_AT_ONCE and not await races.wait():
+                        raise
+                elif isinstance(error, ResourceExhausted) and writing.may_overflow and not is_cache_full:
+                    is_cache_full = True
+                elif extension.failed.intersection(holders):
+                    failed |= extension.failed
+                elif isinstance(error, NotFound) and lost_count < REPEATED_AT_ONCE:
+                    lost_count += 1  # the leader has changed, and the new one does not know the unfinished version
+                elif not (_may_pass(error, extension) and await failures.wait()):
+                    raise
+
+    def _has_taken_place(self, status: FileInfo, mark: Mark) -> bool:
+        if mark.writer_id != self._last_mark.writer_id:
+            return marks.has(status, mark)
+        # This client numbers its appends to all paths together, and a file with a later one may be renamed to here.
+        return marks.last_sequence(status, mark.writer_id) == mark.sequence
+
+    async def _status(self, target: Target) -> FileInfo | None:
+        """Return the leader's status of a complete file; None if there is none, and that is no error by itself."""
+        fs, path = self._fs, target.path
+        options = request_options.get_status(fs._defaults_at(path))
+        options.confirmsAbsence = True
+        try:
+            async with fs._naming_files_on_the_way(path):
+                status = await fs._master.get_status(path, options)
+        except NotFound:
+            if target.create or target.if_file_id is not None or target.if_origin_id is not None:
+                return None
+            raise
+        if status.is_directory:
+            raise IsDirectory(f"Cannot append to {path}: it is a directory.")
+        if not status.is_completed:
+            raise FileIncomplete(f"Cannot append to {path}: it is still being written. Wait until it is closed.")
+        return status
+
+    async def _create(self, path: str, new: NewBytes, mark: Mark, options: dict[str, Any]) -> Appended:
+        """Write the first version. It is hidden until it is complete, or other appenders would find it busy."""
+        fs, file_ids = self._fs, list[int]()
+
+        async def fill(writer: AsyncFileWriter) -> None:
+            file_ids.append(writer.status.file_id)
+            await new.send(writer.write)
+
+        options = options | {
+            "xattr": {**(options.get("xattr") or {}), **(marks.after(None, mark) if new.length else {})},
+            "policy": SameWorkers(options.get("policy") or fs._context.settings_at(path).write_policy),
+            "length_bytes": new.length,
+            "hidden": True,
+            "deferred": True,
+        }
+        await write_whole(fs, await fs.create_file(path, **options), fill, **options)
+        return Appended(file_ids[-1], file_ids[-1], new.length)
+
+    async def _plan(
+        self,
+        old: FileInfo,
+        new: NewBytes,
+        options: dict[str, Any],
+        failed: Collection[WorkerAddress],
+        *,
+        is_cache_full: bool,
+    ) -> tuple[WriteOptions, list[WorkerAddress]]:
+        """Return how the next version is written, and the workers that extend their blocks for it."""
+        context = self._fs._context
+        settings = context.settings_at(old.path)
+        defaults = settings.defaults
+        kind = one_of(options.get("write_type") or defaults.write_type, WRITE_TYPES, "Write type")
+        wait_ms = defaults.persistence_wait_ms if (given := options.get("persistence_wait_ms")) is None else given
+        if kind not in WRITTEN_THROUGH and old.persistence_state in ("PERSISTED", "TO_BE_PERSISTED"):
+            kind = "ASYNC_THROUGH"  # a version that is only cached would cost the old bytes their place in the storage
+        workers = await context.workers()
+        # Both versions count towards a worker's capacity until the old one is freed.
+        is_too_long = bool(workers) and all(each.capacity_bytes < 2 * old.length + new.length for each in workers)
+        if kind == "ASYNC_THROUGH" and wait_ms != -1 and (is_cache_full or is_too_long):
+            kind = "THROUGH"
+        durable = options.get("replication_durable") or defaults.replication_durable
+        replicas = max(1, old.replication_min, durable if kind == "ASYNC_THROUGH" else 1)
+        serving = {each.address for each in workers}
+        holders = [each for each in _holders(old) if each not in failed]
+        if not serving.issuperset(holders):  # a worker has joined, or is being decommissioned
+            serving = {each.address for each in await context.workers(fresh=True)}
+        holders = [each for each in holders if each in serving][:replicas]
+        policy = SameWorkers(options.get("policy") or settings.write_policy, holders)
+        if 0 < len(holders) < min(replicas, len(serving.difference(failed))) and now_s() >= self._repairs_after_s:
+            self._repairs_after_s, holders = now_s() + REPAIR_PAUSE_S, []
+        return WriteOptions(kind, replicas, wait_ms, policy), holders
+
+
+def _holders(file: FileInfo) -> list[WorkerAddress]:
+    """Return the workers that have all blocks of a file."""
+    if not file.blocks or len(file.blocks) != len(file.block_ids):
+        return []
+    common = set.intersection(*({location.address for location in block.locations} for block in file.blocks))
+    return [location.address for location in file.blocks[-1].locations if location.address in common]
+
+
+def _would_show(found: FileInfo | None, extended: FileInfo) -> bool:
+    """Return whether the file that was `found` would have the mark of a successful append to an older version."""
+    return found is not None and found.extends(extended) and marks.reach_back_to(found, extended.length)
+
+
+def _may_pass(error: AlluxioError, extension: Extension) -> bool:
+    """Return whether a repetition may help. Calls of the master have been repeated until their deadline already."""
+    return isinstance(error, NotFound) or (isinstance(error, Unavailable | DeadlineExceeded) and bool(extension.failed))
