@@ -25,6 +25,7 @@ from pyalluxio.errors import (
     refusal_in,
     reworded,
 )
+from pyalluxio.wire.appends import stored_part_of
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo
@@ -116,6 +117,7 @@ async def _until_persisted(fs: PathCalls, path: str, file_id: int, ends_s: float
     """
     now_s = asyncio.get_running_loop().time
     asks_s, reported, requested_id = now_s() + REPORT_AFTER_S, "", file_id
+    first: FileInfo | None = None
     while True:
         try:
             status = await _status(fs, path)
@@ -129,7 +131,9 @@ async def _until_persisted(fs: PathCalls, path: str, file_id: int, ends_s: float
             continue
         file_id = status.file_id
         if status.is_completed:  # a file that is written through counts as persisted from its creation
-            if status.is_persisted:
+            first = first if first is not None and status.extends(first) else status
+            stored = stored_part_of(status.xattr, file_id)  # a file that keeps growing is never stored as a whole
+            if status.is_persisted or (stored is not None and stored.length_bytes >= first.length):
                 return
             if file_id != requested_id:
                 requested_id = file_id

@@ -6,6 +6,7 @@ from typing import Any
 
 from fsspec.asyn import AbstractAsyncStreamedFile, AsyncFileSystem
 
+from pyalluxio.client.append.files import PendingBytes
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.fsspec.details import details_of
@@ -61,3 +62,37 @@ class AsyncAlluxioFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
 
     def __del__(self) -> None:
         return  # the loop may have ended; what was not closed is not completed
+
+
+class AsyncAppendingFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
+    """What `open_async` returns for mode `ab`: `flush` and `close` append what was written, in one piece."""
+
+    closed: bool
+
+    def __init__(self, fs: AsyncFileSystem, path: str, pending: PendingBytes) -> None:
+        super().__init__(fs, path, "ab")
+        self._pending, self.loc = pending, pending.position
+
+    async def write(self, data: Any) -> int:
+        if self.closed:
+            raise ValueError(f"{self.path} cannot be written: it is closed.")
+        count = self._pending.write(data)
+        self.loc += count
+        return count
+
+    async def flush(self, force: bool = False) -> None:
+        await self._pending.flush()
+
+    async def close(self) -> None:
+        try:
+            await self.flush()
+        finally:
+            await self.discard()
+
+    async def discard(self) -> None:
+        """Drop what was written since the last `flush`."""
+        self.closed = True
+        self._pending.discard()
+
+    def __del__(self) -> None:
+        return  # the loop may have ended

@@ -29,6 +29,7 @@ from fsspec.exceptions import FSTimeoutError
 from fsspec.utils import isfilelike, stringify_path
 
 from pyalluxio import path as paths
+from pyalluxio.client.append.files import Append, AppendedText, AppendingFile, PendingBytes
 from pyalluxio.client.blocking.blocking_files import NewText
 from pyalluxio.client.blocking.session import Session
 from pyalluxio.client.callers_thread import continued
@@ -56,7 +57,7 @@ from pyalluxio.errors import (
     PermissionDenied,
 )
 from pyalluxio.fsspec import reads
-from pyalluxio.fsspec.async_file import AsyncAlluxioFile
+from pyalluxio.fsspec.async_file import AsyncAlluxioFile, AsyncAppendingFile
 from pyalluxio.fsspec.clients import Clients
 from pyalluxio.fsspec.compressed_writer import compressed
 from pyalluxio.fsspec.details import Details, details_of, version_of
@@ -68,6 +69,7 @@ if TYPE_CHECKING:
     from pyalluxio import client
 
 P = ParamSpec("P")
+TEXT_OPTIONS = ("encoding", "errors", "newline")
 R = TypeVar("R")
 
 # Files that one call reads or writes at a time. Each may take a file descriptor, of which a process has 1024.
@@ -533,9 +535,10 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         if "r" in mode:
             return super().open(path, mode, *args, compression=compression, **options)
         if "b" not in mode:
-            of_text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
+            of_text = {name: options.pop(name) for name in TEXT_OPTIONS if name in options}
             binary = mode.replace("t", "") + "b"
-            return NewText(self.open(path, binary, *args, compression=compression, **options), **of_text)
+            text = AppendedText if "a" in mode else NewText
+            return text(self.open(path, binary, *args, compression=compression, **options), **of_text)
         file = super().open(path, mode, *args, **options)
         return compressed(file, compression) if compression else file
 
@@ -548,18 +551,34 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         cache_options: dict[str, Any] | None = None,
         default_cache: str | None = None,
         **options: Any,
-    ) -> AlluxioFile:
+    ) -> AlluxioFile | AppendingFile:
         _require_mode(path, mode)
+        options = options and without_text_options(options)
+        if mode == "ab":
+            append, run = self._appending(path, options), partial(self.run, _awaited)
+            return AppendingFile(path, append, run, self.post, autocommit=autocommit)
         if default_cache is not None:  # the name that s3fs has for it, and dask uses
             options.setdefault("cache_type", default_cache)
         return AlluxioFile(
             self, path, mode, block_size=block_size, autocommit=autocommit, cache_options=cache_options, **options
         )
 
-    async def open_async(self, path: str, mode: str = "rb", **options: Any) -> AsyncAlluxioFile:
+    def _appending(self, path: str, options: dict[str, Any]) -> Append:
+        options = {"recursive": True} | {name: options[name] for name in options.keys() - {"cache_type", "size"}}
+
+        async def append(data: Any, **more: Any) -> Any:
+            return await (await self.client()).append(path, data, **options, **more)
+
+        return append
+
+    async def open_async(self, path: str, mode: str = "rb", **options: Any) -> AsyncAlluxioFile | AsyncAppendingFile:
         """Open a file for `await file.read()` and `await file.write(data)`."""
         path = self._strip_protocol(path)
         _require_mode(path, mode)
+        options = without_text_options(options)
+        if mode == "ab":
+            await (pending := PendingBytes(self._appending(path, options))).open()
+            return AsyncAppendingFile(self, path, pending)
         if mode == "rb":
             return AsyncAlluxioFile(self, path, mode, await self.open_reader(path, **options))
         options = {"recursive": True, **options, "overwrite": mode == "wb"}
@@ -793,10 +812,19 @@ def batched(path: Any, is_recursive: bool) -> contextlib.AbstractContextManager[
     return reading_many() if is_many or is_recursive else contextlib.nullcontext()
 
 
+async def _awaited(work: Awaitable[None]) -> None:
+    await work
+
+
+def without_text_options(options: dict[str, Any]) -> dict[str, Any]:
+    """Return the options for a binary file. Libraries pass those of Python's `open`, which have no meaning there."""
+    return {name: value for name, value in options.items() if name not in (*TEXT_OPTIONS, "buffering")}
+
+
 def _require_mode(path: str, mode: str) -> None:
     """Raise ValueError for modes that change a file."""
-    if mode not in ("rb", "wb", "xb"):
+    if mode not in ("rb", "wb", "xb", "ab"):
         raise ValueError(
-            f'{path} cannot be opened with mode "{mode}": files of Alluxio are written once, from start to end. '
-            "To append, write another file, or read this one and write all of it again."
+            f'{path} cannot be opened with mode "{mode}": a file of Alluxio is only written at its end. Use '
+            '"ab" to append, or read the file and write all of it again.'
         )

@@ -9,9 +9,11 @@ import gzip
 import os
 import pickle
 import random
+import threading
 import uuid
 import weakref
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -24,6 +26,7 @@ import pytest
 from fsspec.asyn import get_loop, sync
 from fsspec.callbacks import Callback
 
+from pyalluxio import FileSystem
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, InvalidArgument, InvalidPath
 from pyalluxio.fsspec import AlluxioFileSystem, clients
 from tests.support.e2e import cluster, fsspec_model
@@ -232,9 +235,70 @@ def test_whole_files_in_a_transaction(fs: AlluxioFileSystem, folder: str, tmp_pa
     assert list(fs.cat(f"{folder}/*").values()) == [b"today", DATA, b"put", b"buffered"]
 
 
-def test_append_is_refused_with_a_reason(fs: AlluxioFileSystem, folder: str) -> None:
-    with pytest.raises(ValueError, match=r"written once, from start to end\. To append, write another file"):
-        fs.open(f"{folder}/f", "ab")
+def test_loggers_append_with_the_options_of_pythons_open(fs: AlluxioFileSystem, folder: str) -> None:
+    """TensorBoard passes `encoding=None` for bytes, and Lightning's CSV logger appends text with `newline=""`."""
+    path, unset = f"{folder}/new/log", {"encoding": None, "errors": None, "newline": None, "buffering": -1}
+    for mode in ("ab", "wb", "ab"):
+        with fs.open(path, mode, **unset) as file:
+            file.write(mode.encode())
+    with fs.open(path, "a", newline="") as text:
+        text.write("ä\r\n")
+        text.flush()
+        with fs.open(path, "rb", **unset) as file:
+            assert file.read() == "wbabä\r\n".encode()
+    with pytest.raises(KeyError), fs.open(path, "ab") as file:
+        assert file.tell() == 8
+        file.write(b"last words")
+        raise KeyError
+    with pytest.raises(KeyError), fs.transaction:
+        with fs.open(path, "ab") as file:
+            file.write(b"undone")
+        raise KeyError
+    with fs.transaction, fs.open(path, "ab") as file:
+        file.write(b"!")
+    assert fs.cat(path)[8:] == b"last words!"
+    with pytest.raises(ValueError, match='Use "ab" to append'):
+        fs.open(path, "r+b")
+
+
+@pytest.mark.parametrize("options", [{"encoding": "utf-16"}, {"encoding": "utf-8-sig"}, {"compression": "gzip"}])
+def test_appended_text_is_one_text(fs: AlluxioFileSystem, folder: str, options: dict[str, str]) -> None:
+    for line in ("a\n", "b\n"):
+        with fs.open(f"{folder}/f", "at", **options) as file:
+            file.write(line)
+    with fs.open(f"{folder}/f", "rt", **options) as file:
+        assert file.read() == "a\nb\n"
+
+
+def test_a_busy_log_is_read_and_persisted_to_a_folder(running: Cluster, fs: AlluxioFileSystem, folder: str) -> None:
+    """Each upload is overtaken, and must be published all the same; readers use the block files that grow."""
+    path, start, is_done = f"{folder}/run/log", DATA * 6 + b"\n", threading.Event()
+
+    def write(name: str) -> list[bytes]:
+        lines: list[bytes] = []
+        with FileSystem(running.address, properties=running.client) as own, own.open(path, "ab") as file:
+            while not is_done.is_set() or not lines:
+                lines.append(f"{name} {len(lines)}".encode())
+                file.write(lines[-1] + b"\n")
+                file.flush()
+        return lines
+
+    with FileSystem(running.address, properties=running.client) as client, ThreadPoolExecutor(2) as pool:
+        client.append(path, start, recursive=True, block_size_bytes=4 << 20, write_type="ASYNC_THROUGH")
+        stored, writers = Path(client.get_status(path).ufs_path), {name: pool.submit(write, name) for name in "ab"}
+        try:
+            for _ in range(3):
+                seen = fs.cat(path)
+                client.persist(path, wait_s=60)
+                assert stored.read_bytes().startswith(seen)
+        finally:
+            is_done.set()
+        written = {name: writer.result() for name, writer in writers.items()}
+        client.persist(path, wait_s=60)
+        lines = stored.read_bytes().removeprefix(start).splitlines()
+        assert {name: [line for line in lines if line.startswith(name.encode())] for name in written} == written
+        client.append(path, b"end", write_type="CACHE_THROUGH")
+        assert stored.read_bytes() == fs.cat(path) == start + b"\n".join([*lines, b"end"])
 
 
 async def test_asyncio(running: Cluster, folder: str) -> None:
@@ -251,8 +315,9 @@ async def test_asyncio(running: Cluster, folder: str) -> None:
         assert await file.read(5) == DATA[:5]
         file.seek(-3, 2)
         assert await file.read() == DATA[-3:]
-    with pytest.raises(ValueError, match="written once"):
-        await fs.open_async(f"{folder}/f", "ab")
+    async with await fs.open_async(f"{folder}/f", "ab") as file:
+        await file.write(b"more")
+    assert await fs._cat_file(f"{folder}/f") == DATA + b"more"
     await (await fs.client()).close()
 
 

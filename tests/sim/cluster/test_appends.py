@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
+import io
 from collections.abc import Awaitable, Callable
+from itertools import pairwise
 
 import pytest
 
+from pyalluxio.client.append import marks
 from pyalluxio.client.file_system import AsyncFileSystem
+from pyalluxio.client.write.attempt import Attempt
+from pyalluxio.errors import (
+    Aborted,
+    FileIncomplete,
+    IsDirectory,
+    NotFound,
+    PermissionDenied,
+    Unimplemented,
+)
+from pyalluxio.master.state import features
+from pyalluxio.worker.rpc.extending import Extending
+from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.workload import Client, key_of
 
@@ -21,6 +37,7 @@ class Growing(Cluster):
     def __init__(self, script: Callable[[Growing, AsyncFileSystem], Awaitable[None]], worker_count: int = 1) -> None:
         super().__init__(1)
         self.worker_counts = (worker_count,)
+        self.properties["alluxio.master.worker.connect.wait.time"] = "100ms"
         self.quotas = (8_000_000,)
         self.properties["alluxio.user.block.size.bytes.default"] = str(BLOCK_BYTES)
         self.content = b""
@@ -71,5 +88,208 @@ def test_appends_of_every_size_keep_all_bytes(write_type: str) -> None:
         await cluster.check(fs)
         await fs.write_bytes(LOG, cluster.content, overwrite=True, xattr=last.xattr, write_type="THROUGH")
         assert not (await fs.get_status(LOG)).extends(last)
+
+    Growing(script).run()
+
+
+def test_many_appends_share_few_requests(monkeypatch: pytest.MonkeyPatch) -> None:
+    """TensorBoard appends each record by itself, and each took a HEAD, and every fifth an upload."""
+    heads, head = [], SimObjects.head
+    monkeypatch.setattr(SimObjects, "head", lambda objects, key: heads.append(key) or head(objects, key))
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        for _ in range(50):
+            await cluster.grow(fs, 40)
+            await asyncio.sleep(0.5)
+        await asyncio.sleep(12)
+        assert cluster.bucket.content(KEY) == cluster.content
+        assert len(cluster.uploads) <= 5 and heads.count(KEY) <= 5
+        assert all(later - earlier < 13 for earlier, later in pairwise(cluster.uploads))
+
+    Growing(script).run()
+
+
+def test_an_upload_that_appends_overtake_is_published() -> None:
+    """A busy log would never reach a slow bucket, and `persist` would never return."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await cluster.grow(fs, 900_000)
+        cluster.bucket.delay_s, before = 0.4, cluster.content
+        persisting = asyncio.create_task(fs.persist(LOG, wait_s=20))
+        while not persisting.done():
+            await cluster.grow(fs, 40)
+            await asyncio.sleep(0.1)
+        await persisting
+        stored, cluster.bucket.delay_s = cluster.bucket.content(KEY), 0
+        assert stored and stored.startswith(before) and cluster.content.startswith(stored) and stored != cluster.content
+        await fs.rename("/logs/run", "/logs/done")
+        assert cluster.bucket.content(KEY) is None, "the stored part moves with its folder"
+        await fs.rename("/logs/done", "/logs/run")
+        await cluster.check(fs)
+
+    Growing(script).run()
+
+
+def test_a_growing_file_gives_way_to_another_programs_object() -> None:
+    """An append must not count as an overwrite, which may replace whatever the bucket has."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await cluster.grow(fs, 100, "CACHE_THROUGH")
+        cluster.bucket.store(KEY, b"theirs")
+        origin_id, cluster.bucket.delay_s = (await fs.get_status(LOG)).origin_id, 0.3
+        with pytest.raises(Aborted):
+            for _ in range(200):
+                await cluster.grow(fs, 40, if_origin_id=origin_id)
+                await asyncio.sleep(0.15)
+        cluster.bucket.delay_s = 0
+        await fs.persist("/.alluxio_conflicts", wait_s=30)
+        assert [each.data for key, each in cluster.bucket.objects.items() if key.endswith(".conflict")] == [
+            cluster.content
+        ]
+        assert cluster.bucket.content(KEY) == b"theirs"
+        cluster.content = b"theirs again"
+        cluster.bucket.store(KEY, cluster.content)
+        await cluster.grow(fs, 40, "CACHE_THROUGH")
+        await cluster.check(fs)
+
+    cluster = Growing(script)
+    cluster.properties["alluxio.master.persistence.append.wait.time"] = "0"
+    cluster.run()
+
+
+def test_readers_of_old_versions_go_on_and_take_no_space() -> None:
+    """No reader of a busy log would reach its end, or its versions would push everything else out of the cache."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await cluster.grow(fs, 700_000)
+        # Beside two versions, the worker keeps the blocks that the reader has open.
+        before, blocks = cluster.content, cluster.workers["w1"].blocks
+        assert blocks is not None
+        async with await fs.open_file(LOG) as reader:
+            start = await reader.pread(0, 10)
+            for _ in range(10):
+                await cluster.grow(fs, 30_000)
+                assert sum(blocks.store.used_bytes_on_tiers().values()) <= 2 * len(cluster.content) + len(before)
+            await asyncio.sleep(3)
+            assert start + await reader.pread(10, 2_000_000) == before
+
+    Growing(script).run()
+
+
+def test_an_append_that_was_given_up_leaves_no_bytes_after_a_restart(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The last block's file is longer than the block then, and the worker deleted such blocks as damaged."""
+
+    async def refuse(*_: object) -> None:
+        raise PermissionDenied("Refused.")
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        for length in (300_000, 10, 10):
+            await cluster.grow(fs, length, "MUST_CACHE")
+        with monkeypatch.context() as patch, pytest.raises(PermissionDenied):
+            patch.setattr(Attempt, "complete", refuse)
+            await cluster.grow(fs, 500, "MUST_CACHE")
+        worker, last = cluster.workers["w1"], (await fs.get_status(LOG)).blocks[-1]
+        assert (worker.disk.path / "alluxioworker" / str(last.block_id)).stat().st_size == last.length + 500
+        cluster.after(0.0, cluster.faults.kill_worker, worker)
+        await asyncio.sleep(20)
+        assert await fs.read_bytes(LOG) == cluster.content
+        await cluster.grow(fs, 500, "MUST_CACHE")
+        await cluster.check(fs)
+
+    Growing(script).run()
+
+
+def test_the_old_part_may_be_evicted_or_on_a_dead_worker() -> None:
+    """It is copied once, to one worker."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await cluster.grow(fs, 500_000, "THROUGH")
+        await cluster.grow(fs, 10, "MUST_CACHE")
+        status = await fs.get_status(LOG)
+        assert status.persistence_state == "TO_BE_PERSISTED" and cluster.bucket.content(KEY) == cluster.content[:-10]
+        (host,) = {each.address.host for block in status.blocks for each in block.locations}
+        await cluster.check(fs)
+        cluster.after(0.0, cluster.workers[host].kill)
+        await cluster.grow(fs, 10)
+        await cluster.check(fs)
+        cluster.after(0.0, cluster.workers[host].start)
+
+    Growing(script, worker_count=2).run()
+
+
+@pytest.mark.parametrize("older", ["workers", "masters"])
+def test_appends_work_during_an_upgrade(older: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def unknown(*_: object) -> None:
+        raise Unimplemented("Method not found.")
+
+    is_on = features.is_on
+    if older == "workers":
+        monkeypatch.setattr(Extending, "extend_blocks", unknown)
+    else:
+        monkeypatch.setattr(
+            features, "is_on", lambda tx, each: each is not features.Feature.APPENDS and is_on(tx, each)
+        )
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await cluster.grow(fs, 300_000, xattr={"user.a": b"1"})
+        first = await fs.get_status(LOG)
+        for write_type in ("ASYNC_THROUGH", "CACHE_THROUGH", "ASYNC_THROUGH"):
+            await cluster.grow(fs, 10, write_type, if_origin_id=first.origin_id)
+        assert (await fs.get_status(LOG)).xattr["user.a"] == b"1"
+        await cluster.check(fs)
+
+    Growing(script).run()
+
+
+def test_an_append_keeps_attributes_and_replicas() -> None:
+    """A private log would become public, or lose its pin; and one with a TTL would never expire."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        xattr = {"user.a": b"1", "s3_etag": b"old"}
+        await cluster.grow(fs, 300_000, mode=0o640, ttl_ms=10**9, xattr=xattr, replication_min=2)
+        await fs.set_attribute(LOG, owner="ann")
+        old = await fs.get_status(LOG)
+        await cluster.grow(fs, 10)
+        new = await fs.get_status(LOG)
+        for name in ("mode", "owner", "ttl_ms", "ttl_action", "creation_time_ms", "is_pinned", "replication_min"):
+            assert getattr(new, name) == getattr(old, name), name
+        assert (new.xattr["user.a"], new.xattr.get("s3_etag")) == (b"1", None)
+        assert [len(block.locations) for block in new.blocks] == [2, 2]
+        await fs.delete(LOG)
+
+    Growing(script, worker_count=2).run()
+
+
+def test_a_log_that_outgrows_the_cache_is_written_through() -> None:
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        for length in (3_000_000, 1_000_000, 10, 10):
+            await cluster.grow(fs, length)
+        assert cluster.bucket.content(KEY) == cluster.content
+
+    Growing(script).run()
+
+
+def test_conditions_and_marks() -> None:
+    """A writer that repeats its call after a crash must not append twice, nor to the file that has replaced its own."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        with pytest.raises(NotFound):
+            await fs.append(LOG, b"a", create=False)
+        first = await fs.append(LOG, b"a", mark=(7, 1))
+        await fs.append(LOG, io.BytesIO(b"b"), mark=(7, 2), if_file_id=first.file_id)
+        await fs.append(LOG, b"c")
+        await fs.append(LOG, b"b", mark=(7, 2), if_file_id=first.file_id)
+        assert marks.last_sequence(await fs.get_status(LOG), 7) == 2
+        with pytest.raises(Aborted):
+            await fs.append(LOG, b"d", if_file_id=first.file_id)
+        assert await fs.read_bytes(LOG) == b"abc"
+        await fs.write_bytes(LOG, b"new", overwrite=True)
+        with pytest.raises(Aborted):
+            await fs.append(LOG, b"d", if_origin_id=first.origin_id)
+        with pytest.raises(IsDirectory):
+            await fs.append("/logs", b"d")
+        async with await fs.create_file("/logs/open"):
+            with pytest.raises(FileIncomplete):
+                await fs.append("/logs/open", b"d")
 
     Growing(script).run()

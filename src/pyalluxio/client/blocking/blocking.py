@@ -14,6 +14,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import io
+import os
 import threading
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
@@ -22,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSp
 from pyalluxio.client.admin.auth import Auth
 from pyalluxio.client.admin.jobs import Jobs
 from pyalluxio.client.admin.quotas import Quotas
+from pyalluxio.client.append.files import AppendedText, AppendingFile
 from pyalluxio.client.blocking.blocking_files import (
     BufferedFile,
     FileReader,
@@ -349,7 +351,10 @@ class FileSystem:
     @overload
     def open(self, path: StrPath, mode: Literal["wb", "xb"], **wanted: Any) -> WritableFile: ...
     @overload
-    def open(self, path: StrPath, mode: Literal["rt", "wt", "xt"], **wanted: Any) -> io.TextIOWrapper: ...
+    def open(self, path: StrPath, mode: Literal["rt", "wt", "xt", "at", "a"], **wanted: Any) -> io.TextIOWrapper: ...
+
+    @overload
+    def open(self, path: StrPath, mode: Literal["ab"], **wanted: Any) -> AppendingFile: ...
     @overload
     def open(self, path: StrPath, mode: str, **wanted: Any) -> Any: ...
     def open(
@@ -367,7 +372,7 @@ class FileSystem:
         encoding, errors, newline   of text, as for Python's `open`, but the default encoding is always UTF-8
 
         The further options are those of `AsyncFileSystem.open_file` and `create_file`. If a `with` block ends
-        with an exception, the new file is discarded.
+        with an exception, the new file is discarded. `ab`, and `a` for text, call `append` at each `flush` and `close`.
         """
         has_text_options = (encoding, errors, newline) != (None, None, None)
         action, is_text = open_mode(mode, has_text_options=has_text_options)
@@ -375,10 +380,22 @@ class FileSystem:
         if action == "r":
             readable = BufferedFile(self.open_file(path, **wanted))
             return io.TextIOWrapper(readable, encoding, errors, newline) if is_text else readable
+        if action == "a":
+            log = self._open_to_append(path, wanted)
+            return AppendedText(log, encoding, errors, newline) if is_text else log
         if action == "w":
             wanted.setdefault("overwrite", True)
         writable = WritableFile(self.create_file(path, **wanted))
         return TextFile(writable, encoding, errors, newline) if is_text else writable
+
+    def _open_to_append(self, path: StrPath, wanted: dict[str, Any]) -> AppendingFile:
+        def run(work: Coroutine[Any, Any, None]) -> None:
+            self._connected()[0].run(work)
+
+        async def append(data: Any, **options: Any) -> Any:
+            return await self._core.append(path, data, **wanted, **options)
+
+        return AppendingFile(os.fspath(path), append, run, self._session.post)
 
     def open_file(self, path: StrPath, **wanted: Any) -> FileReader:
         """Open a file for reading without a buffer; it has `pread` for positioned reads by many threads."""

@@ -28,7 +28,7 @@ READ_BUFFER_BYTES = 1 << 20
 BUFFERED_BYTES_MIN = 8 << 10
 WRITE_BUFFER_BYTES = 1 << 20
 
-_ACTIONS = "rwx"
+_ACTIONS = "rwxa"
 # From a warning to the program's call: here, `FileSystem.open`, and what shortens its tracebacks.
 _CALLER = 4
 
@@ -332,7 +332,7 @@ class TextFile(NewText):
 
 
 class OpenMode(NamedTuple):
-    """`action` is r (read), w (create or replace) or x (create)."""
+    """`action` is r (read), w (create or replace), x (create) or a (append)."""
 
     action: str
     is_text: bool
@@ -348,12 +348,14 @@ def open_mode(mode: str, *, has_text_options: bool) -> OpenMode:
     action = "".join(letters & set(_ACTIONS))
     if len(letters) != len(mode) or len(action) != 1 or letters - {action} not in (set(), {"b"}, {"t"}):
         raise InvalidArgument(
-            f'Mode "{mode}" is not one of rb, wb, xb, rt, wt, xt: files are written once, from start to end.'
+            f'Mode "{mode}" is not one of rb, wb, xb, ab, rt, wt, xt, at: a file is only written at its end.'
         )
     if "b" in letters and has_text_options:
         raise InvalidArgument(
             f'Mode "{mode}" is for bytes, which have no encoding, errors or newline: use "{action}t".'
         )
+    if action == "a":
+        return OpenMode(action, "b" not in letters)
     if mode == action and not has_text_options:
         warnings.warn(
             f'Mode "{mode}" opens the file for bytes, unlike in Python: write "{action}b" for bytes, "{action}t" for '

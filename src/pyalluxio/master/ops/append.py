@@ -63,13 +63,13 @@ def take_over(context: OpContext, old: Inode | None, new_id: int, path: str) -> 
     extends = Extends.of(new.xattr)
     assert extends is not None and new.xattr is not None, "the caller has seen the record"
     xattr = {name: value for name, value in new.xattr.items() if name != EXTENDS}
-    if old is None or old.id != extends.file_id:  # the bucket has decided the condition, and the inode was reloaded
-        context.emit(UpdateInodeEntry(id=new_id, xattr={EXTENDS: b""}, xattr_update_strategy=XAttrStrategy.DELETE_KEYS))
-    else:
+    context.emit(UpdateInodeEntry(id=new_id, xattr={EXTENDS: b""}, xattr_update_strategy=XAttrStrategy.DELETE_KEYS))
+    old_id = new_id
+    if old is not None and old.id == extends.file_id:  # or a bucket has decided the condition, and it was reloaded
         _inherit(context, old, new, xattr)
+        old_id = old.id
     is_excluded = any(part in path for part in context.settings.persistence_blacklist)
     persists = new.persistence_state == TO_BE_PERSISTED and extends.persistence_wait_ms != NEVER and not is_excluded
-    old_id = new_id if old is None or old.id != extends.file_id else old.id
     context.effects.append(
         FileGrew(old_id, new_id, new.length_bytes, extends.persistence_wait_ms if persists else None)
     )

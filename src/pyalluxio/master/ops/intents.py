@@ -41,6 +41,7 @@ from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.state import features, intents
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.master.state.tx import INODES, INTENTS, ReadTx
+from pyalluxio.path import is_temporary
 from pyalluxio.wire.auth.users import NO_TERMS, Terms, terms_of, with_terms
 
 _KINDS: dict[str, type[Any]] = {
@@ -58,6 +59,7 @@ _OF_FILES = {
     intents.PINNER,
     intents.ACTING_USER,
     intents.VERSION_OF,
+    intents.EXTENDS,
 }
 _WITHOUT_PERMISSION_OPTIONS = {"permissions_of": "", "unmasked_mode": None, "sticky": None, "is_expiry": False}
 _NAMES = {kind: name for name, kind in _KINDS.items()}
@@ -124,6 +126,8 @@ def guarded(tx: ReadTx, entry: Entry) -> Entry:
         return entry  # the master's own: `check_names` refuses such a request
     if isinstance(entry, UpdateInodeEntry) and all(key.startswith(intents.QUOTA_PREFIX) for key in entry.xattr):
         return entry  # likewise
+    if isinstance(entry, InodeFileEntry) and intents.EXTENDS in entry.xattr and is_temporary(entry.name):
+        return entry  # likewise; no such name is loaded from a storage
     if isinstance(entry, InodeDirectoryEntry) and entry.id == ROOT_INODE_ID:
         return entry  # only `bootstrap` creates the root
     xattr = intents.visible(entry.xattr)
