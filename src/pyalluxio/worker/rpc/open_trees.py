@@ -213,7 +213,6 @@ class OpenTrees:
                 self._keep_status(new, leased_of(adoption.status, FileInfo.FromString(adoption.status.info), sent_s, 0))
             await self._count(new, BlockId(adoption.blockId), is_wanted=adoption.isWanted)
             self._end(new)
-            await asyncio.sleep(0)  # readers go first
 
     def _keep_status(self, new: _Object, status: Leased) -> None:
         status.fresh_s = new.asked.own_s + new.tree.age_s

@@ -40,6 +40,7 @@ from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.state.acl import READ, WRITE
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.loaded import repeats_storage
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.blocks.small_blocks import LOOKED_UP_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
@@ -52,6 +53,7 @@ MESSAGE_BYTES_MAX = 3 << 20
 LOCKS_REPORTED_MAX = 1000
 # Statuses that a listing reads in one step while other users have calls.
 SHARED_PAGE_INFOS = 25
+JUST_LOADED_MS = 1000
 REASON_MAX = 1000  # characters
 
 
@@ -167,7 +169,11 @@ class ReadCalls:
         return make(context, inode, path, **options)
 
     def _info_to_read(self, make: MakeInfo, context: ReadContext, inode: Inode, path: str, **options: bool) -> bytes:
-        if 0 < inode.length_bytes <= LOOKED_UP_BYTES_MAX and not any(map(context.locations, inode.block_ids)):
+        # A first read may have cached its file by now.
+        is_new = inode.creation_time_ms > context.now_ms - JUST_LOADED_MS and repeats_storage(context.tx, inode.id)
+        if 0 < inode.length_bytes <= LOOKED_UP_BYTES_MAX and (
+            is_new or not any(map(context.locations, inode.block_ids))
+        ):
             self._master.note_cold_read(path)
         return make(context, inode, path, **options)
 
