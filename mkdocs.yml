@@ -151,6 +151,7 @@ nav:
           - The cache's policy: internals/cache-policy.md
           - The block store: internals/block-store.md
           - Leases: internals/leases.md
+          - Sessions: internals/sessions.md
           - The journal: internals/journal.md
           - Intents: internals/intents.md
           - Calls that are applied once: internals/applied-once.md

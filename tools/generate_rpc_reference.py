@@ -23,11 +23,11 @@ from pyalluxio.master.rpc import (
     snapshot_service,
     storage_limit_service,
 )
-from pyalluxio.master.rpc.files import file_service, file_worker_service, hold_service, lease_service
+from pyalluxio.master.rpc.files import file_service, file_worker_service, hold_service, lease_service, session_service
 from pyalluxio.master.rpc.jobs import job_service
 from pyalluxio.master.rpc.security import auth_service, grant_service
 from pyalluxio.processes import process_service
-from pyalluxio.wire import holds, leases
+from pyalluxio.wire import holds, leases, sessions
 from pyalluxio.wire.auth import auth_messages, grants
 from pyalluxio.wire.blocks.small_blocks import FIRST_READS
 from pyalluxio.wire.methods import SERVICES, methods_of
@@ -59,6 +59,7 @@ SERVED: dict[str, tuple[str, type]] = {
     auth_messages.SERVICE: ("the leading master", auth_service.AuthService),
     grants.SERVICE: ("the leading master, in secure mode", grant_service.GrantService),
     leases.SERVICE: ("the leading master", lease_service.LeaseService),
+    sessions.SERVICE: ("the leading master", session_service.SessionService),
     holds.SERVICE: ("the leading master", hold_service.HoldService),
     quota_service.SERVICE: ("the leading master", quota_service.QuotaService),
     quota_service.WORKER_SERVICE: ("the leading master", quota_service.ShareService),

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, MountPoint, WorkerAddress, WorkerInfo
     from pyalluxio.client.hits import Hits
     from pyalluxio.client.masters.master_client import Advice, MasterClient
-    from pyalluxio.client.masters.renewals import Renewals
+    from pyalluxio.client.masters.session import Session
     from pyalluxio.client.moved_bytes import MovedBytes
     from pyalluxio.client.policy import Policy
     from pyalluxio.client.settings import Settings
@@ -134,11 +134,11 @@ class Context:
         return self.shared(lambda _: MovedBytes(self.master, self._configuration))
 
     @cached_property
-    def renewals(self) -> Renewals:
-        """What shows the master that writers of temporary files live."""
-        from pyalluxio.client.masters.renewals import Renewals
+    def session(self) -> Session:
+        """What shows the master that this client still writes, holds and locks its files."""
+        from pyalluxio.client.masters.session import Session
 
-        return self.shared(lambda _: Renewals(self.master))
+        return self.shared(lambda _: Session(self.master))
 
     @cached_property
     def silent(self) -> SilentWorkers:

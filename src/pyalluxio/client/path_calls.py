@@ -481,7 +481,7 @@ class PathCalls:
         """Rename a file or directory. An existing target is refused, even if it is a directory."""
         target = self._new_path(target)
         async with self._naming_files_on_the_way(target):
-            await self._master.rename(self._path(source), target, options.rename(self._defaults_at(target)))
+            await self._rename(self._path(source), target, options.rename(self._defaults_at(target)))
 
     async def replace(self, source: StrPath, target: StrPath) -> None:
         """Rename a file over another one in one step. Official masters delete the other one first.
@@ -497,7 +497,12 @@ class PathCalls:
             # The master gives the file the TTL of the request.
             commonOptions=options.common(defaults, ttl_ms=status.ttl_ms, ttl_action=status.ttl_action, with_id=True),
         )
-        await self._master.rename(status.path, target, wanted)
+        await self._rename(status.path, target, wanted)
+
+    async def _rename(self, source: str, target: str, wanted: Any) -> None:
+        if (session := self.context.session.message_for(source, target)).epoch:
+            wanted.session.CopyFrom(session)
+        await self._master.rename(source, target, wanted)
 
     async def set_attribute(
         self,

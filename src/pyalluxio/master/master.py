@@ -65,6 +65,8 @@ from pyalluxio.master.restarting_task import restarted
 from pyalluxio.master.rpc.configuration_service import CurrentConfiguration
 from pyalluxio.master.rpc.leader_calls import LeaderCalls
 from pyalluxio.master.rpc.security.audit_log import AuditLog
+from pyalluxio.master.sessions.leftovers import Leftovers
+from pyalluxio.master.sessions.sessions import Sessions
 from pyalluxio.master.state.effects import (
     BlockRecorded,
     DeleteGivenUp,
@@ -318,6 +320,9 @@ class Master:
         self.publications = Publications(self.file_system, self.reconciler, self.persistence, self.metadata.resync)
         self.persistence.publications = self.publications
         self.given_up_files = GivenUpFiles(self.file_system, self.publications)
+        session_timeout_s = conf.duration_ms("alluxio.master.session.timeout") / 1000
+        self.sessions = Sessions(self.file_system, self.publications, Leftovers(store.read), session_timeout_s)
+        self.lost_files.on_incomplete = self.sessions.leftovers.add
         self.forgetting = Forgetting(
             conf, self.file_system, self.metadata, self.block_master.holds, self.recalls, self.jobs.running_paths
         )
@@ -446,6 +451,7 @@ class Master:
         self.masters.clear(self.clock.now_ms())
         self.block_master.gained_leadership()
         self.reconciler.take_over()
+        self.sessions.take_over()
         await self._complete_changes()
         self.persistence.finish_publications()
         await asyncio.sleep(0)  # lets them take their locks
@@ -460,6 +466,7 @@ class Master:
         self._spawn(restarted(self._drain.run, "worker-drain"), "worker-drain", self._leading_tasks)
         self._spawn(restarted(self.reconciler.run, "reconciler"), "reconciler", self._leading_tasks)
         self._spawn(restarted(self.given_up_files.run, "given-up-files"), "given-up-files", self._leading_tasks)
+        self._spawn(restarted(self.sessions.run, "sessions"), "sessions", self._leading_tasks)
         self._spawn(restarted(self.overflowed.run, "overflowed-blocks"), "overflowed-blocks", self._leading_tasks)
         self._spawn(restarted(self.lost_files.run, "lost-files"), "lost-files", self._leading_tasks)
         self._spawn(restarted(self.forgetting.run, "forgetting"), "forgetting", self._leading_tasks)

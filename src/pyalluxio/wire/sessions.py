@@ -70,6 +70,16 @@ def covers(held: Ranges, wanted: Ranges) -> bool:
     return True
 
 
+def common(held: Ranges, wanted: Ranges) -> Ranges:
+    """Return what an owner holds both before and after a change."""
+    return tuple(
+        Range(max(one.first, other.first), min(one.last, other.last), one.is_exclusive and other.is_exclusive)
+        for one in held
+        for other in wanted
+        if one.first <= other.last and other.first <= one.last
+    )
+
+
 def exclusive(ranges: Ranges) -> Ranges:
     """Return only the exclusive ranges."""
     return tuple(each for each in ranges if each.is_exclusive)

@@ -11,7 +11,7 @@ from pyalluxio.ids import file_id_of_block
 from pyalluxio.journal.entries import LOST, PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.ops.publication_state import Kind
 from pyalluxio.master.state import features
-from pyalluxio.master.state.tx import BLOCKS, INTENTS, PUBLICATIONS, PUBLISHING
+from pyalluxio.master.state.tx import BLOCKS, INTENTS, LOCKS, PATH_LOCKS, PUBLICATIONS, PUBLISHING, SESSIONS, WRITERS
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER, overflowed_block_of
 from pyalluxio.worker.store import PartialBlock
 from tests.sim.cluster.process import Process
@@ -49,6 +49,7 @@ def unfinished_work(cluster: Cluster) -> Iterator[str]:
             yield f"the outcome of a write to {each.entry.path} is not settled"
     with master.committed_state() as state:
         yield from (f"the intent {key} is not carried out" for key, _ in state.scan(INTENTS))
+        yield from (f"a session is left with {each}" for _, each in state.scan(WRITERS))
         # A file whose blocks are lost keeps this mark until it is deleted.
         waiting_ids = {inode.id for inode in checker.inodes.values() if not checker.missing_blocks(inode)}
         yield from (f"file {id_} is being published" for id_, _ in state.scan(PUBLISHING) if id_ in waiting_ids)
@@ -91,6 +92,8 @@ def _of_master(cluster: Cluster) -> Iterator[str]:
     used = {block_id for inode in cluster.data_checker.inodes.values() for block_id in inode.block_ids}
     with master.committed_state() as state:
         yield from (f"block {id_} is recorded without a file" for id_, _ in state.scan(BLOCKS) if id_ not in used)
+        for table in (SESSIONS, LOCKS, PATH_LOCKS):
+            yield from (f"a session is left in {table.name}: {row}" for _, row in state.scan(table))
         entries = [
             *(entry for _, entry in state.scan(PUBLICATIONS)),
             *(each.entry for each in files.published.open.values()),

@@ -36,6 +36,7 @@ class Process:
         self.tasks: dict[asyncio.Future[Any], None] = {}
         self.connections: dict[Connection, None] = {}
         self.files: dict[int, tuple[int, str]] = {}  # by simulated descriptor: the real one, and the path
+        self.postponed: list[tuple[Any, tuple[Any, ...], contextvars.Context]] | None = None  # while it is paused
         self.has_free_descriptors = True
         self._context = contextvars.Context()
         self._context.run(CURRENT.set, self)
@@ -55,6 +56,18 @@ class Process:
     def thread_delay_s(self) -> float:
         """Return how long a call on another thread takes: mostly less than a message, and sometimes much more."""
         return self.rng.random() * (0.03 if self.rng.random() < 0.03 else 0.0005)
+
+    def pause(self, seconds: float) -> None:
+        """Stop the process for a time, as SIGSTOP does; its connections stay open."""
+        if self.postponed is None:
+            self.postponed = []
+            self.cluster.trace(self.name, f"is paused for {seconds:.2f} s")
+            self.cluster.after(seconds, self._continue)
+
+    def _continue(self) -> None:
+        postponed, self.postponed = self.postponed or [], None
+        for callback, args, context in postponed:
+            self.cluster.loop.call_soon(callback, *args, context=context)
 
     def kill(self) -> None:
         """End the process; the kernel closes its files and connections."""
@@ -115,17 +128,19 @@ class ClusterLoop(VirtualLoop):
         return task
 
     def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
-        return super().call_soon(self._step, callback, args, context=context)
+        return super().call_soon(self._step, callback, args, context, context=context)
 
     call_soon_threadsafe = call_soon
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.TimerHandle:
-        return super().call_at(when, self._step, callback, args, context=context)
+        return super().call_at(when, self._step, callback, args, context, context=context)
 
-    def _step(self, callback: Callable[..., object], args: tuple[Any, ...]) -> None:
+    def _step(self, callback: Callable[..., object], args: tuple[Any, ...], context: Any) -> None:
         process = CURRENT.get()
         if self.is_over:
             callback(*args)
+        elif process is not None and process.postponed is not None:
+            process.postponed.append((callback, args, context or contextvars.copy_context()))
         elif process is None or process.is_alive:
             self.step_count += 1
             callback(*args)

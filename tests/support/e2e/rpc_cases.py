@@ -135,6 +135,13 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
         },
+        "SessionService": {
+            "RenewSession": reads(OK, writtenFileIds=[it.unfinished_id], heldFileIds=[it.file_id]),
+            "OpenSession": reads(OK),
+            "SetLock": reads(lock={"path": FILE, "ranges": [0, 9, 0]})
+            + reads(lock={"path": f"{FOLDER}/missing", "ranges": [0, 9, 0]}),
+            "EndSessions": refused(OK, client="host:/mnt"),
+        },
         "FetchedObjectService": {"ReportAttributes": refused()},
         "StorageLimitService": {"TakeAllowance": refused()},
         "QuotaService": {

@@ -109,7 +109,7 @@ class DictTx:
     def unpersisted_inodes(self, start: int, count: int) -> tuple[list[Inode], int | None]:
         inodes = [inode for _, inode in islice(self.scan(INODES, start), count + 1)]
         next_id = inodes.pop().id if len(inodes) > count else None
-        return [inode for inode in inodes if inode.persistence_state != PERSISTED], next_id
+        return [inode for inode in inodes if inode.is_unpersisted], next_id
 
     def count_stored(self, directory_id: int, after: str, files: Iterable[tuple[str, str, int]], attribute: str) -> int:
         count, edges = 0, self.scan(EDGES, (directory_id, after + "\0"), (directory_id + 1, ""))

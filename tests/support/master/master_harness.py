@@ -368,9 +368,14 @@ class Harness:
             self.master.jobs,
             self.master.are_readable,
             self.master.publications,
+            self.master.sessions,
         )
         self.workers = FileSystemMasterWorkerService(
-            self.master.file_system, self.master.persistence, self.master.pinned_files, self.master.publications
+            self.master.file_system,
+            self.master.persistence,
+            self.master.pinned_files,
+            self.master.publications,
+            self.master.sessions,
         )
         self.blocks = BlockMasterWorkerService(self.master.block_master, FakeMetrics())
 

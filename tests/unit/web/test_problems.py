@@ -65,6 +65,7 @@ CASES = {
         "/d/f and 1 other",
         beside("/d/f", 7),
     ),
+    "incomplete-files": ({"leftover_count": 2, "leftover_paths": ["/d/f"]}, "/d/f and 1 other", "alluxio fs rm"),
     "open-mounts": ({"has_open_mounts": True}, "Every user may mount", "mount.superuser.required=true"),
 }
 

@@ -392,12 +392,22 @@ class MasterClient:
         reply = await self.call(method(FILES, "ListStatusPartial"), request)
         return [info.file_info(message) for message in reply.fileInfos], reply.isTruncated, reply.fileCount
 
-    async def create_file(self, path: str, options: Any) -> tuple[info.FileInfo, bool, int | None, bool, bool, bool]:
+    async def create_file(
+        self, path: str, options: Any
+    ) -> tuple[info.FileInfo, bool, int | None, bool, bool, int, bool]:
         """Create an incomplete file; return its status, and the other facts of `NewFile`."""
         reply = await self.call(method(FILES, "CreateFile"), pb.CreateFilePRequest(path=path, options=options))
         block_id = reply.onlyBlockId if reply.HasField("onlyBlockId") else None
         created, self.keeps_permissions = info.file_info(reply.fileInfo), reply.knowsDefaultMode
-        return created, reply.knowsFileIds, block_id, reply.isDeferred, reply.publishesOnce, reply.knowsIfFileId
+        return (
+            created,
+            reply.knowsFileIds,
+            block_id,
+            reply.isDeferred,
+            reply.publishesOnce,
+            reply.sessionRenewalMs,
+            reply.knowsIfFileId,
+        )
 
     async def new_block_id(self, path: str, block_count: int, options: Any) -> int:
         """Append a block to an incomplete file that has `block_count` of them, and return its id.

@@ -1,4 +1,4 @@
-"""Renewing temporary files while they are open, so that the master knows that their writers are alive.
+"""Renewing temporary files one by one, for masters without sessions (`session.py`).
 
 A file written beside the one that it will replace is hidden from listings. Ten minutes after the last renewal its
 writer counts as dead, and the master deletes the file. Official masters create no such files. Python masters of earlier

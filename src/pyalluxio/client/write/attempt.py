@@ -2,7 +2,7 @@
 
 A file that replaces another one is written beside it, at a temporary path that is hidden from listings, and renamed
 over the old one when it is complete. While it is open it is renewed, so that the master can distinguish a slow writer
-from a dead one (`client/masters/renewals.py`). An abandoned file is deleted. Official masters support neither: they
+from a dead one (`client/masters/session.py`). An abandoned file is deleted. Official masters support neither: they
 delete the old file first, and keep the incomplete one.
 
 In a bucket, a worker stores the object of such a file at its final key, and CompleteFile includes the rename; see
@@ -204,10 +204,9 @@ class Attempt:
         return await self.file.remove(self.context, may_be_stored=may_be_stored) or not self._may_exist
 
     def _renew(self) -> None:
-        if self.file.is_beside:
-            self.context.renewals.add(self, self.file.created, self.settings.defaults)
+        if self.file.renewal_ms or self.file.is_beside:
+            self.context.session.add_writer(self, self.file.created, self.settings.defaults, self.file.renewal_ms)
 
     def end(self) -> None:
         """Stop renewing the file, which is complete or given up."""
-        if self.file.is_beside:
-            self.context.renewals.remove(self)
+        self.context.session.remove_writer(self)

@@ -29,6 +29,7 @@ class NewFile(NamedTuple):
     only_block_id  the master has added this block, with the length in the options; or all blocks from this one on
     is_deferred  the master has only reserved its id, and creates it when it is completed
     publishes_once  the master lets only one worker store it
+    renewal_ms  how often the session has to name it; 0 if it belongs to none
     """
 
     created: FileInfo
@@ -38,6 +39,7 @@ class NewFile(NamedTuple):
     only_block_id: int | None = None
     is_deferred: bool = False
     publishes_once: bool = False
+    renewal_ms: int = 0
 
     @classmethod
     async def create(cls, context: Context, path: str, options: Any) -> NewFile:
@@ -47,9 +49,18 @@ class NewFile(NamedTuple):
 
         Raises:   Unimplemented: the options have a condition that the masters do not support.  Those of CreateFile.
         """
+        options.session.CopyFrom(context.session.message_for(path))
         creation = asyncio.ensure_future(context.master.create_file(path, options))
         try:
-            created, knows_ids, block_id, is_deferred, publishes_once, knows_condition = await asyncio.shield(creation)
+            (
+                created,
+                knows_ids,
+                block_id,
+                is_deferred,
+                publishes_once,
+                renewal_ms,
+                knows_condition,
+            ) = await asyncio.shield(creation)
         except asyncio.CancelledError:
             await context.to_its_end(cls._undo(context, path, options, creation))
             raise
@@ -60,7 +71,7 @@ class NewFile(NamedTuple):
                 f'"{path}" was not replaced: these masters cannot check which file it is. That needs pyalluxio masters '
                 "with feature level 3; `alluxio quorum info` shows theirs."
             ) from None
-        file = cls(created, path, options, knows_ids, block_id, is_deferred, publishes_once)
+        file = cls(created, path, options, knows_ids, block_id, is_deferred, publishes_once, renewal_ms)
         if options.HasField("ifFileId") and not knows_condition:  # such a master accepts the call if the path is free
             await context.to_its_end(file.remove(context))
             raise FileReplaced.at(path, options.ifFileId)

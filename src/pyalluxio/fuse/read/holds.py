@@ -1,6 +1,6 @@
 """Keeps a file readable that another client renames, replaces or deletes while a program has it open.
 
-The mount tells the master which files stay open, and the master lets workers keep their blocks
+The mount's session names the files that stay open, and the master lets workers keep their blocks
 (`master/blocks/holds.py`). A file that is closed within a second costs no call, so data loaders add no load.
 A reader whose path has lost its file looks for that by its id.
 """
@@ -10,26 +10,20 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import heapq
-import logging
-import secrets
 from collections.abc import Callable, Iterable
-from time import monotonic
 
 from pyalluxio.client.file_info import FileInfo, block_info
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.read.file_reader import AsyncFileReader
-from pyalluxio.errors import AlluxioError, FileIncomplete, NotFound, PermissionDenied, Unimplemented
+from pyalluxio.errors import FileIncomplete, NotFound, PermissionDenied, Unimplemented
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.local_users import ClusterUser
 from pyalluxio.wire.gen import hold_pb2 as pb
-from pyalluxio.wire.holds import FILES_MAX, RENEWAL_S, SERVICE
+from pyalluxio.wire.holds import FILES_MAX, SERVICE
 from pyalluxio.wire.methods import method
-
-log = logging.getLogger(__name__)
 
 # A file is held once it was open at two of these checks.
 CHECK_S = 1.0
-CALL_TIMEOUT_S = 10.0
 
 
 class Holder:
@@ -37,8 +31,6 @@ class Holder:
 
     def __init__(self, open_files: Callable[[], Iterable[tuple[ClusterUser, Attributes]]]) -> None:
         self._open_files = open_files
-        self._id = secrets.randbits(64)
-        self._named: dict[ClusterUser, tuple[set[int], float]] = {}  # what was last sent, and when
         self._task: asyncio.Task[None] | None = None
 
     def note_open(self) -> None:
@@ -47,7 +39,7 @@ class Holder:
             self._task = asyncio.create_task(self._run(), context=contextvars.Context())
 
     def close(self) -> None:
-        """Stop renewing; the holds expire."""
+        """Stop watching."""
         if self._task is not None:
             self._task.cancel()
 
@@ -56,18 +48,14 @@ class Holder:
         while True:
             await asyncio.sleep(CHECK_S)
             now = self._sizes()
-            if not now and not self._named:
+            if not now and not before:
                 return
-            calls = []
-            for user in now.keys() | self._named.keys():
+            for user in now.keys() | before.keys():
                 sizes = now.get(user, {})
                 # The largest ones: the kernel soon has all pages of the others.
-                file_ids = set(heapq.nlargest(FILES_MAX, sizes.keys() & before.get(user, {}), key=sizes.__getitem__))
-                named, named_s = self._named.get(user, (set(), 0.0))
-                if file_ids != named or (named and monotonic() - named_s > RENEWAL_S):
-                    calls.append(self._name(user, file_ids))
+                file_ids = heapq.nlargest(FILES_MAX, sizes.keys() & before.get(user, {}), key=sizes.__getitem__)
+                user.fs.context.session.hold(set(file_ids))
             before = now
-            await asyncio.gather(*calls)
 
     def _sizes(self) -> dict[ClusterUser, dict[int, int]]:
         sizes: dict[ClusterUser, dict[int, int]] = {}
@@ -75,19 +63,6 @@ class Holder:
             if facts.file_id > 0 and facts.size_bytes:
                 sizes.setdefault(user, {})[facts.file_id] = facts.size_bytes
         return sizes
-
-    async def _name(self, user: ClusterUser, file_ids: set[int]) -> None:
-        """Send the files of a user. After a failure, the next change or renewal sends them again."""
-        if file_ids:
-            self._named[user] = file_ids, monotonic()
-        else:
-            del self._named[user]
-        request = pb.HoldFilesRequest(holderId=self._id, fileIds=file_ids)
-        try:
-            async with asyncio.timeout(CALL_TIMEOUT_S):
-                await user.fs.context.master.call(method(SERVICE, "HoldFiles"), request)
-        except (AlluxioError, TimeoutError) as error:  # official and older masters lack the call
-            log.debug("The open files of %s are not held: %r", user.name, error)
 
 
 async def find(fs: AsyncFileSystem, facts: Attributes, old_path: str) -> AsyncFileReader | None:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Protocol
 
 from pyalluxio.conf import Configuration
@@ -70,6 +70,7 @@ class LostFileWatch:
         self._undecided = BlockIds()
         self._silent: set[WorkerId] = set()
         self.lost_versions = BlockIds()  # of reverted files; they are reported separately
+        self.on_incomplete: Callable[[int], None] = lambda file_id: None  # gets those that a new leader finds
 
     def changed(self, inode_ids: Collection[int]) -> None:
         """Note the inodes that a commit has changed."""
@@ -93,6 +94,9 @@ class LostFileWatch:
                     inodes, start = tx.unpersisted_inodes(start, PAGE)
                     for inode in inodes:
                         self._examine(tx, inode.id, inode)
+                for inode in inodes:
+                    if inode.is_incomplete:
+                        self.on_incomplete(inode.id)
                 await _rest(began_s)
             while True:
                 await self._notice_silence()

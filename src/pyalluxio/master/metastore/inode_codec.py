@@ -22,6 +22,7 @@ _ACTIONS: tuple[list[AclAction], ...] = tuple(
     [action for action, bit in ((READ, 4), (WRITE, 2), (EXECUTE, 1)) if bits & bit] for bits in range(8)
 )
 _BITS = (4, 2, 1)
+_INCOMPLETE = InodeRecord(is_completed=False).SerializeToString()
 _UNPERSISTED = re.compile(
     b"|".join(
         re.escape(InodeRecord(persistence_state=state).SerializeToString())
@@ -100,7 +101,7 @@ def _file_fields(
 
 def may_be_unpersisted(data: bytes) -> bool:
     """Return False if a record is certainly that of a persisted inode, without decoding it."""
-    return _UNPERSISTED.search(data) is not None
+    return _UNPERSISTED.search(data) is not None or _INCOMPLETE in data
 
 
 def is_persisted_as(data: bytes, fingerprint: str, attribute: str, time_ms: int) -> bool:

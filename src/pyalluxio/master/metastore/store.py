@@ -27,7 +27,6 @@ from typing import Any, TypeVar
 import lmdb
 
 from pyalluxio.errors import DataLoss, InvariantViolated
-from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.metastore.inode_codec import is_persisted_as, may_be_unpersisted
 from pyalluxio.master.metastore.store_reserve import StoreReserve
 from pyalluxio.master.metastore.table_codec import CODECS, TEXT_BYTES_MAX
@@ -368,7 +367,7 @@ class LmdbReadTx:
             for seen_count, (_, record) in enumerate(_forward(cursor, codec.key(start), None)):
                 if len(inodes) >= count or seen_count >= count * SKIPS_PER_READ:
                     return inodes, codec.decode(record).id
-                if may_be_unpersisted(record) and (inode := codec.decode(record)).persistence_state != PERSISTED:
+                if may_be_unpersisted(record) and (inode := codec.decode(record)).is_unpersisted:
                     inodes.append(inode)
         return inodes, None
 

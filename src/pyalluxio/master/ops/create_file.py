@@ -50,6 +50,7 @@ class CreateFileRequest(CreateRequest):
     replication_max: int = 0
     overwrite: bool = False
     permissions_of: str = ""  # the path of the file that it replaces, if it is to keep the permissions of that
+    session: live_writers.Session | None = None
 
 
 class Content(Struct, frozen=True):
@@ -205,6 +206,7 @@ def add(
 def check(context: ReadContext, request: CreateFileRequest, length_bytes: int = 0) -> Lookup:
     """Return what exists of the path if the file can be created there; 0 is an unknown length. Raises like `run`."""
     found = create_path.check(context, request)
+    live_writers.check_fence(context, request.session, request.path)
     inode = found.inode
     if inode is not None and found.names:
         if not request.overwrite:
@@ -280,6 +282,7 @@ def _add_file(
     if paths.is_temporary(request.path):
         new_permissions.record_origin(context, inode_id, request.path, request.permissions_of)
     inode = require(context.tx.get(INODES, inode_id), f'File "{request.path}"')
+    live_writers.record(context, inode, request.session)
     if inode.pinned:
         context.pins.note(context.tx, inode_id)
     return inode

@@ -505,14 +505,15 @@ def check(context: ReadContext, request: DeleteRequest) -> tuple[Lookup, Inode]:
 def _living_child(context: ReadContext, directory: Inode) -> str:
     """Return the name of a child that keeps a directory, preferably one that listings show; "" without one.
 
-    Temporary files whose TTL has expired do not count, nor do lost ones (see `lost_files`).
+    Temporary files whose TTL has expired or whose writer is silent do not count, nor do lost ones (see `lost_files`).
     """
     hidden = ""
     for name, child_id in children(context.tx, directory.id):
         if not paths.is_temporary(name):
             return name
         child = inode_of(context.tx, child_id)
-        if child.persistence_state != LOST and not ttl.is_over(child, context.now_ms):
+        is_left = ttl.is_over(child, context.now_ms) or live_writers.is_silent(context, child_id)
+        if child.persistence_state != LOST and not is_left:
             hidden = name
     return hidden
 

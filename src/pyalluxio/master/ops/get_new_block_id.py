@@ -76,6 +76,7 @@ def file_to_write(context: ReadContext, path: str, file_id: int | None = None) -
         raise FileDoesNotExist.at(path)
     if inode.is_directory:
         raise FileDoesNotExist(f'Path "{path}" must be a file.')
+    live_writers.check_file(context, inode.id, path)
     is_begun = not inode.completed and inode.block_ids
     if file_id is None and is_begun and create_small_file.has_early_lengths(context, inode.id):
         raise FileDoesNotExist(f'File "{path}" was replaced by another client while it was being written.')

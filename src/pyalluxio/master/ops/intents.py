@@ -33,6 +33,7 @@ from pyalluxio.master.ops.create_directory import CreateDirectoryRequest
 from pyalluxio.master.ops.create_file import CreateFileRequest
 from pyalluxio.master.ops.create_path import XAttrPropagation
 from pyalluxio.master.ops.delete import DeleteRequest
+from pyalluxio.master.ops.live_writers import Session
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.set_acl import SetAclRequest
 from pyalluxio.master.ops.set_attribute import SetAttributeRequest
@@ -91,6 +92,8 @@ def begin(tx: ReadTx, emit: Callable[[Entry], None], intent: Intent, number: int
     if not features.is_on(tx, features.Feature.PERMISSION_OPTIONS):
         unset = {name: value for name, value in _WITHOUT_PERMISSION_OPTIONS.items() if hasattr(intent.request, name)}
         intent = replace(intent, request=replace(intent.request, **unset))
+    if isinstance(intent.request, RenameRequest):  # it has passed its fence, and must not stay half done
+        intent = replace(intent, request=replace(intent.request, session=None))
     emit(intents.entry_of_begin(inode, number, encode(intent)))
     return inode.id
 
@@ -221,6 +224,7 @@ _DECODERS: dict[str, Callable[[Any], Any]] = {
     "xattr": _decode_xattr,
     "entries": _decode_entries,
     "operation_id": lambda halves: OperationId(*halves),
+    "session": lambda fields: Session(*fields),
     "write_type": WriteType,
     "ttl_action": TtlAction,
     "xattr_propagation": XAttrPropagation,

@@ -20,6 +20,7 @@ from pyalluxio.journal.entries import (
 )
 from pyalluxio.master.ops import (
     checks,
+    live_writers,
     load_metadata,
     older_version,
     persist_done,
@@ -98,6 +99,7 @@ def grant(
     Raises:    like `file_of`, `target_write.begin` and `persist_done.announce`.
     """
     inode = file_of(context, entry, write)
+    live_writers.check_file(context, inode.id, entry.path)
     if entry.kind == Kind.PERSISTED:
         entry = replace(entry, replaced_hash=persist_done.announce(context, inode, entry))
     elif entry.kind == Kind.HIDDEN:

@@ -24,6 +24,7 @@ from pyalluxio.master.ops import (
     create_path,
     delete,
     hidden_files,
+    live_writers,
     lost_files,
     older_version,
     ttl_rights,
@@ -77,6 +78,7 @@ class RenameRequest(Struct):
     ttl_action: TtlAction = TtlAction.DELETE
     completes_file: bool = False
     if_file_id: int | None = None
+    session: live_writers.Session | None = None
 
 
 class StoredFile(Struct, frozen=True):
@@ -125,6 +127,7 @@ def plan(context: ReadContext, request: RenameRequest, known: frozenset[str] = f
     checked = _check(context, request)
     if checked is None:
         return ()
+    _check_fences(context, checked, request)
     mounts = context.mounts
     steps: list[UfsStep] = []
     replaced = _replaced_in_ufs(context, checked, request, known)
@@ -320,10 +323,17 @@ def _remember(context: OpContext, request: RenameRequest) -> None:
     context.remember(request.operation_id, lookup(context.tx, request.path).deepest.id)
 
 
+def _check_fences(context: ReadContext, checked: _Checked, request: RenameRequest) -> None:
+    live_writers.check_fence(context, request.session, request.new_path)
+    live_writers.check_file(context, checked.inode.id, request.new_path)
+
+
 def _check_results(
     context: ReadContext, checked: _Checked, request: RenameRequest, results: UfsResults
 ) -> list[tuple[str, Inode]]:
     """Check the results of the steps on the under storage; return the target's ancestors that it has now."""
+    if not results.by_path:  # else the storage was changed while the lock was held, and the namespace has to follow
+        _check_fences(context, checked, request)
     if not older_version.is_stored(checked.inode):
         if _deletes_in_ufs(context, checked, request):
             deletion = results.at(request.new_path)

@@ -20,7 +20,7 @@ SLOW_S = 1.0
 STUCK_S = 10.0
 SLOW_KEPT_MAX = 100
 # Their replies are held back on purpose.
-HELD_BACK = frozenset({"GetCmdStatus"})
+HELD_BACK = frozenset({"GetCmdStatus", "SetLock"})
 
 
 class CallUnderWay(Struct):

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from pyalluxio.journal.entries import TtlAction
+from pyalluxio.journal.entries import PERSISTED, TtlAction
 from pyalluxio.master.state.acl import Acl
 from pyalluxio.path import STICKY
 
@@ -72,6 +72,15 @@ class Inode(Struct, gc=False):
     @property
     def group(self) -> str:
         return self.acl.group
+
+    @property
+    def is_incomplete(self) -> bool:
+        return not (self.is_directory or self.completed)
+
+    @property
+    def is_unpersisted(self) -> bool:
+        """Also true of a file that is still being written through."""
+        return self.persistence_state != PERSISTED or self.is_incomplete
 
     @property
     def is_sticky(self) -> bool:

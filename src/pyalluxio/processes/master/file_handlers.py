@@ -11,13 +11,14 @@ from pyalluxio.master.rpc.files.hold_service import HoldService
 from pyalluxio.master.rpc.files.info_bytes import InfoBytes
 from pyalluxio.master.rpc.files.lease_service import LeaseService
 from pyalluxio.master.rpc.files.reply_cache import ReplyCache, cached
+from pyalluxio.master.rpc.files.session_service import SessionService
 from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
 from pyalluxio.master.rpc.security.audited_calls import ADMINISTRATION, IN_SECURE_MODE, Audited
 from pyalluxio.master.rpc.security.audited_refusals import Refusals
 from pyalluxio.master.rpc.security.grant_service import GrantService
 from pyalluxio.master.rpc.security.reachable_paths import only_reachable
 from pyalluxio.web.actions.job_actions import Audit, without_audit
-from pyalluxio.wire import holds, leases
+from pyalluxio.wire import holds, leases, sessions
 from pyalluxio.wire.auth import grants
 from pyalluxio.wire.server.dispatcher import OnRefused
 from pyalluxio.wire.server.handlers import Handler, handlers_of
@@ -25,20 +26,31 @@ from pyalluxio.wire.server.own_cluster import of_own_cluster
 
 
 def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handler]] = handlers_of) -> list[Handler]:
-    """Return the handlers of `FileSystemMasterClientService`, `HoldService`, `LeaseService` and `GrantService`.
+    """Return the handlers of `FileSystemMasterClientService`, and those for holds, sessions, leases and grants.
 
     of_workers  makes the handlers of a service that only workers may call
     """
     infos = InfoBytes(master.block_master.registry.shown)
     service = FileSystemMasterClientService(
-        master.file_system, master.metadata, infos, master.loads, master.jobs, master.are_readable, master.publications
+        master.file_system,
+        master.metadata,
+        infos,
+        master.loads,
+        master.jobs,
+        master.are_readable,
+        master.publications,
+        master.sessions,
     )
     handlers = with_paths_in_use(handlers_of(file_service.SERVICE, service), master.metadata.in_use)
     if master.file_system.settings.is_secure:
         handlers = only_reachable(handlers, master.file_system)
         service.grants = GrantService(master.file_system, master.block_master.holds)
         handlers += of_own_cluster(handlers_of(grants.SERVICE, service.grants), master.cluster_id)
-    handlers += handlers_of(holds.SERVICE, HoldService(master.file_system, master.block_master))
+    holding = HoldService(master.file_system, master.block_master)
+    handlers += handlers_of(holds.SERVICE, holding)
+    handlers += handlers_of(
+        sessions.SERVICE, SessionService(master.file_system, master.metadata, master.sessions, holding)
+    )
     if master.conf.duration_ms("alluxio.user.file.metadata.sync.interval") < 0:
         cache = ReplyCache(master.version)
         # With an interval every status may have to check the under storage first.

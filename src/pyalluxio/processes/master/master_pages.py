@@ -183,6 +183,7 @@ class MasterPages:
             hiding_ids = await self._master.file_system.clashes.hiding() if self._master.is_serving else []
         master, journal = self._master, self._status()
         blocks, now_ms = master.block_master, master.clock.now_ms()
+        leftovers = await master.sessions.leftovers.old_ones(now_ms) if master.is_serving else []
         with master.committed_state() as tx:
             mounts = list(master.file_system.settings.mounts(tx.get(MOUNTS, 0)).mounts.values())
             path_count = tx.get(COUNTERS, INODE_COUNT) or 0
@@ -200,6 +201,8 @@ class MasterPages:
             conflict_paths = sorted(filter(None, map(Listed(context).path_of, conflicts.examples)))
             hiding = list(filter(None, (tx.get(INODES, inode_id) for inode_id in hiding_ids)))
             hiding_paths = sorted(filter(None, map(Listed(context).path_of, hiding[:LOST_EXAMPLES_MAX])))
+            left = filter(None, (tx.get(INODES, inode.id) for inode in leftovers[:LOST_EXAMPLES_MAX]))
+            leftover_paths = sorted(filter(None, map(Listed(context).path_of, left)))
             has_open_mounts = is_serving and is_open_by_default(context)
             age_costs = master.cache_use.age_costs(context) if is_serving else []
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
@@ -241,6 +244,8 @@ class MasterPages:
             conflict_paths=conflict_paths,
             hiding_count=len(hiding),
             hiding_paths=hiding_paths,
+            leftover_count=len(leftovers),
+            leftover_paths=leftover_paths,
             reverted_count=len(master.lost_files.lost_versions),
             lost_version_paths=version_paths,
             has_open_mounts=has_open_mounts,

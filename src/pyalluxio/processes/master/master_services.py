@@ -155,7 +155,7 @@ def handlers(parts: Parts) -> list[Handler]:
         sees_all=lambda user: not is_secure or files.is_administrator(user),
     )
     workers = FileSystemMasterWorkerService(
-        master.file_system, master.persistence, master.pinned_files, master.publications
+        master.file_system, master.persistence, master.pinned_files, master.publications, master.sessions
     )
     jobs = JobMasterClientService(
         master.persistence, master.jobs, parts.status, blocks.registry.worker, clock.now_ms, files.may_know

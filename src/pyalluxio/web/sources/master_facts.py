@@ -52,6 +52,8 @@ class MasterFacts(Struct, frozen=True):
     conflict_paths   where some of them are, as far as the reader may see them
     hiding_count     files and folders that hide another one with the same name in the under storage
     hiding_paths     some of these, which the reader may see
+    leftover_count   old incomplete files whose writers have no session
+    leftover_paths   some of these, which the reader may see
     reverted_count   files that were reverted to their stored version, and whose lost version still exists
     lost_version_paths  the hidden paths of some of these lost versions, as far as the reader may see them
     has_open_mounts  every user may mount with the servers' rights, since the cluster is older than that rule
@@ -93,6 +95,8 @@ class MasterFacts(Struct, frozen=True):
     conflict_paths: Sequence[str] = ()
     hiding_count: int = 0
     hiding_paths: Sequence[str] = ()
+    leftover_count: int = 0
+    leftover_paths: Sequence[str] = ()
     reverted_count: int = 0
     lost_version_paths: Sequence[str] = ()
     has_open_mounts: bool = False

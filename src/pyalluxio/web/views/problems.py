@@ -16,6 +16,7 @@ from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
+from pyalluxio.master.sessions import leftovers
 from pyalluxio.passwords import without_passwords
 from pyalluxio.path import without_mark
 from pyalluxio.ufs.reserved_paths import CONFLICTS_FOLDER
@@ -232,6 +233,16 @@ def _of_namespace(facts: MasterFacts) -> Iterator[Problem]:
             f"Write each again, or copy it back if the worker returns. Lost versions stay for {KEPT_DAYS} days under "
             f"the hidden names in master.log{f', such as {hidden[0]}' if hidden else ''}; `alluxio fs rm` of these "
             "ends this report.",
+        )
+    if facts.leftover_count:
+        count = "1 file" if facts.leftover_count == 1 else f"{facts.leftover_count:,} files"
+        names = f": {_named(facts.leftover_paths, facts.leftover_count)}" if facts.leftover_paths else ""
+        yield Problem(
+            "incomplete-files",
+            WARNING,
+            f"Official or older clients have left {count} incomplete for over "
+            f"{leftovers.AGE_MS // 60_000} minutes{names}.",
+            "Such writers have no session, and may be alive. If one is not, delete its file with `alluxio fs rm`.",
         )
     if facts.conflict_count:
         count = "1 file" if facts.conflict_count == 1 else f"{facts.conflict_count:,} files"

@@ -17,12 +17,15 @@ from pyalluxio.master.ops.create_path import XAttrPropagation
 from pyalluxio.master.ops.create_protocol import Writer
 from pyalluxio.master.ops.delete import DeleteRequest
 from pyalluxio.master.ops.list_status import ListRequest, PartialListRequest
+from pyalluxio.master.ops.live_writers import Session
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.write_type import WriteType
 from pyalluxio.master.rpc.files.file_messages import mode_of, operation_id_of
 from pyalluxio.master.state.inode import NO_TTL
+from pyalluxio.master.state.sessions import number_of
 from pyalluxio.wire.fields import dict_of
 from pyalluxio.wire.gen.file_system_master_pb2 import CreateFilePOptions
+from pyalluxio.wire.sessions import NAME_LENGTH_MAX
 
 # A call of an enum runs two Python functions, and most requests have several.
 _write_type, _ttl_action, _propagation = cache(WriteType), cache(TtlAction), cache(XAttrPropagation)
@@ -84,6 +87,12 @@ def create_file_request(message: Any, *, is_secure: bool = False) -> CreateFileR
         unmasked_mode=_unmasked_mode(options, 0o666, is_secure=is_secure),
         permissions_of=path if replaces and options.hasDefaultMode else "",
     )
+
+
+def session_of(message: Any, user: str) -> Session:
+    """Return the session of a call. The same id from another user is another session."""
+    limits.check_text("The name of a client", message.client)
+    return Session(number_of(user, message.id), str(user), message.client[:NAME_LENGTH_MAX], message.epoch)
 
 
 def writer_of(options: CreateFilePOptions, if_file_id: int | None) -> Writer:

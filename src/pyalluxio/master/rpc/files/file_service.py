@@ -63,9 +63,10 @@ from pyalluxio.master.rpc.files.mount_calls import MountCalls
 from pyalluxio.master.rpc.files.read_calls import ReadCalls
 from pyalluxio.master.rpc.files.sync_calls import SyncCalls
 from pyalluxio.master.rpc.files.writers import Writers
+from pyalluxio.master.sessions.sessions import Sessions
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at, lookup
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.tx import INODES, WRITERS
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -89,8 +90,10 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         jobs: JobMaster,
         are_readable: Callable[[Sequence[int]], Awaitable[bool]],
         publications: Publications,
+        sessions: Sessions,
     ) -> None:
         self._publications = publications
+        self._sessions = sessions
         self._are_readable = are_readable
         self._jobs = jobs
         self._loads = loads
@@ -126,6 +129,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         with self._master.view(call.user) as context:
             create_file.check_limits(context, creation, writer.length_bytes)
             publishes_once = features.is_on(context.tx, features.Feature.PUBLICATIONS)
+            if request.options.HasField("session") and features.is_on(context.tx, features.Feature.SESSIONS):
+                creation.session = requests.session_of(request.options.session, call.user)
             is_append = request.options.HasField("appenderId") and features.is_on(context.tx, features.Feature.APPENDS)
         if is_append:
             await self._begin_append(call.user, creation, writer, request.options)
@@ -157,6 +162,12 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             reply.knowsIfFileId = True
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
+            with self._master.view() as context:  # a repeated call may have created it at a lower feature level
+                has_session = context.tx.get(WRITERS, reply.fileInfo.fileId) is not None
+            if has_session:
+                reply.sessionRenewalMs = self._sessions.renewal_ms
+            else:
+                self._sessions.leftovers.add(reply.fileInfo.fileId)
         return reply
 
     async def _begin_append(
@@ -326,6 +337,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         file_id = request.options.fileId if request.options.HasField("fileId") else None
         if file_id is None:
             self._writers.check(path, call)
+        await self._sessions.resume(file_id, call.user)
         operation_id = call_id(request.options.commonOptions, call.user, "GetNewBlockIdForFile", path)
         length_bytes = request.options.lengthBytes
         block_id = await self._master.write(
@@ -337,6 +349,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         wanted = requests.complete_file_request(request)
         if wanted.file_id is None:
             self._writers.check(wanted.path, call)
+        await self._sessions.resume(wanted.file_id, call.user)
         options = request.options
         move = requests.rename_request(options.nextRename) if options.HasField("nextRename") else None
         if wanted.file_id is not None and self._master.reserved.protects(wanted.file_id):
@@ -361,6 +374,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     async def rename(self, request: Any, call: Call) -> Any:
         wanted = requests.rename_request(request)
+        if request.options.session.epoch:
+            wanted.session = requests.session_of(request.options.session, call.user)
         metadata_wanted = requests.metadata_wanted(request.options.commonOptions)
         is_heeded = wanted.replaces_file or wanted.completes_file
         if not (is_heeded and self._master.is_done(wanted.operation_id)):  # by CompleteFile

@@ -14,6 +14,7 @@ from pyalluxio.master.persist.persistence import Order, Persistence
 from pyalluxio.master.persist.pinned_files import PinnedFiles
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.rpc.files.file_messages import file_info_message
+from pyalluxio.master.sessions.sessions import Sessions
 from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import of_object
 from pyalluxio.ufs.local.local import LocalUfs
@@ -21,6 +22,7 @@ from pyalluxio.ufs.local.nested_mounts import text_of
 from pyalluxio.wire.appends import with_stored_part
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
+from pyalluxio.wire.gen.publication_pb2 import END
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterWorkerService"
@@ -36,8 +38,14 @@ class FileSystemMasterWorkerService:
     """Pinned files, mounts and statuses for workers, and files to persist for those that can."""
 
     def __init__(
-        self, master: FileSystemMaster, persistence: Persistence, pins: PinnedFiles, publications: Publications
+        self,
+        master: FileSystemMaster,
+        persistence: Persistence,
+        pins: PinnedFiles,
+        publications: Publications,
+        sessions: Sessions,
     ) -> None:
+        self._sessions = sessions
         self._master = master
         self._persistence = persistence
         self._pins = pins
@@ -98,7 +106,10 @@ class FileSystemMasterWorkerService:
     async def get_ufs_info(self, request: Any, call: Call) -> Any:
         """Return the URI of a mount and its credentials; the reply for an unknown id is empty, as in 2.9."""
         if request.options.HasField("publication"):
-            reply = await self._publications.answer(request.mountId, request.options.publication)
+            step = request.options.publication
+            if step.kind != END and not (step.isRenewal or step.isPersisted):
+                await self._sessions.resume(step.fileId, None)
+            reply = await self._publications.answer(request.mountId, step)
             return messages.GetUfsInfoPResponse(publication=reply)
         with self._master.view(call.user) as context:
             mount = context.mounts.by_id(request.mountId)

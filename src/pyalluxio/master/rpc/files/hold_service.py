@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from array import array
+from collections.abc import Sequence
 from functools import partial
 
 from pyalluxio.errors import AccessDenied, FileDoesNotExist, InvalidArgument
@@ -25,14 +26,18 @@ class HoldService:
         self._blocks = blocks
 
     def hold_files(self, request: pb.HoldFilesRequest, call: Call) -> pb.HoldFilesResponse:
-        if len(request.fileIds) > FILES_MAX:
-            raise InvalidArgument(f"HoldFiles names {len(request.fileIds)} files; the limit is {FILES_MAX}.")
-        user, now_ms = users.text_of(call.user), self._blocks.clock.now_ms()
-        with self._master.view(call.user) as context:
-            readable = partial(_readable, context)
-            unheld = self._blocks.holds.replace(user, request.holderId, request.fileIds, readable, now_ms)
-        self._blocks.free_unheld(unheld)
+        self.replace(call.user, request.holderId, request.fileIds)
         return pb.HoldFilesResponse()
+
+    def replace(self, user: str, holder_id: int, file_ids: Sequence[int]) -> None:
+        """Set the files of a session, or of an older mount."""
+        if len(file_ids) > FILES_MAX:
+            raise InvalidArgument(f"A client cannot hold {len(file_ids)} files; the limit is {FILES_MAX}.")
+        with self._master.view(user) as context:
+            readable = partial(_readable, context)
+            unheld = self._blocks.holds.replace(users.text_of(user), holder_id, file_ids, readable, context.now_ms)
+        if unheld:
+            self._blocks.free_unheld(unheld)
 
     def get_deleted_file(self, request: pb.GetDeletedFileRequest, call: Call) -> pb.GetDeletedFileResponse:
         file = self._blocks.holds.file_of(users.text_of(call.user), request.fileId)
