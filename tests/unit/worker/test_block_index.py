@@ -49,3 +49,14 @@ def test_overwritten_checksums_count_as_missing(monkeypatch: pytest.MonkeyPatch)
             assert new in kept and kept.items() <= records.items()
             assert index.checksums(new, 2) is None, "that is another copy of the block"
         assert len(kept) < len(records)
+
+
+def test_the_checksums_of_all_small_blocks_stay(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With millions of blocks several share each slot. A hit without its checksums takes two round trips."""
+    monkeypatch.setattr(block_index, "RECORDS_BYTES", 300)
+    ids, checksums = [block_id((level << 20) + slot, 0) for level in range(4) for slot in range(50)], Checksums(110_000)
+    with closing(WrittenIndex(PLACES)) as index:
+        for one in ids:
+            index.change(CommittedBlock(one, 1, location=PLACES[0]), True)
+            index.keep_checksums(one, index.find(one), checksums)
+        assert all(index.checksums(one, index.find(one)) for one in ids)

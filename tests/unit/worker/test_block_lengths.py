@@ -51,6 +51,21 @@ async def test_a_block_cut_short_by_a_power_failure_is_dropped(tmp_path: Path) -
         blocks.close()
 
 
+async def test_many_doubtful_blocks_are_compared_together(tmp_path: Path) -> None:
+    """After a reboot, a worker that had loaded a million files made a million calls before it served."""
+    async with running_master() as (master, link):
+        master.is_ours, master.lengths = True, {block_id(number, 0): 2 for number in range(1, 100)}
+        asked_singly: list[BlockId] = []
+
+        async def ask(block: BlockId) -> int | None:
+            asked_singly.append(block)
+            return await lengths_of(link)(block)
+
+        with closing(open_after_power_failure(tmp_path, master.lengths | {B: 1}, time.time() - HOUR_S)) as blocks:
+            await LengthCheck(blocks, ask, many_lengths_of(link)).look()
+            assert asked_singly == [B] and blocks.store.committed(B) is None and blocks.store.block_count == 98
+
+
 async def test_an_only_copy_that_is_cut_outlives_a_restart(tmp_path: Path) -> None:
     """Its other pieces exist nowhere else. A copy from the under storage is deleted."""
     content = os.urandom(3 * PIECE_BYTES)

@@ -10,7 +10,7 @@ of the next level. Only pages that are used take memory, and files with neighbou
 block that finds no place is served by the main process, like a miss.
 
 Behind the table are the checksums of the latest blocks on disks, because the kernel cannot say whether reading a file's
-attribute would wait. They are a ring of records, and for each slot the place of one. Any process adds to it without a
+attribute would wait. They are a ring of records, and for each entry the place of one. Any process adds to it without a
 lock: a record that was overwritten fails its own checksum, and is loaded from the disk again.
 """
 
@@ -30,8 +30,11 @@ from pyalluxio.worker.store import CommittedBlock, Location, PartialBlock
 DIRECTORY_MASK: Final = 0xFF
 IS_PARTIAL: Final = 0x100
 LEVELS: Final = 32
-# Enough for a million blocks of 100 kB, or for 250 GB in large ones.
+# The ring is enough for 250 GB in large blocks. With more than 700,000 blocks it grows by a record of 240 kB for each:
+# an epoch finds nothing in a ring that is too short for it.
 RECORDS_BYTES = 64 << 20
+RECORD_BYTES_PER_BLOCK = 96
+RECORDS_BYTES_MAX: Final = 1 << 30
 
 _SLOT_BITS: Final = 20
 _SLOTS: Final = 1 << _SLOT_BITS
@@ -39,7 +42,8 @@ _WORDS: Final = LEVELS * _SLOTS
 _SERIAL_SHIFT, _SERIAL_MAX = 9, 2047
 _STRIDE: Final = 648_055  # between the blocks of a file: the golden section of the slots
 _NEVER_USED, _DELETED = 0, -1
-_RECORDS_AT: Final = 8 * _WORDS + 4 * (_SLOTS + 1)
+_NEXT_RECORD, _BLOCK_COUNT = _WORDS, _WORDS + 1  # two numbers behind the places
+_RECORDS_AT: Final = 8 * _WORDS + 4 * (_WORDS + 2)
 _OWNER: Final = struct.Struct("=qqI4s")  # before a record: block id, entry, length of the record, and its last bytes
 
 
@@ -56,9 +60,7 @@ class BlockIndex:
     def __init__(self, descriptor: int) -> None:
         self._memory = mmap.mmap(descriptor, 0)
         self._words = memoryview(self._memory)[: 8 * _WORDS].cast("q")
-        self._places = memoryview(self._memory)[8 * _WORDS : _RECORDS_AT].cast(
-            "I"
-        )  # the last is that of the next record
+        self._places = memoryview(self._memory)[8 * _WORDS : _RECORDS_AT].cast("I")
 
     def find(self, block_id: int) -> int:
         """Return the entry of a block, whose id is not negative; 0 if it has none."""
@@ -71,7 +73,10 @@ class BlockIndex:
 
     def checksums(self, block_id: int, entry: int) -> Checksums | None:
         """Return the checksums that were kept for this copy of a block."""
-        at = _RECORDS_AT + self._places[((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS]
+        word = ((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS
+        while self._words[word] not in (entry, _NEVER_USED) and word + _SLOTS < _WORDS:
+            word += _SLOTS
+        at = _RECORDS_AT + self._places[word]
         owner, its_entry, length, ending = _OWNER.unpack_from(self._memory, at)
         if owner != block_id or its_entry != entry:
             return None
@@ -81,21 +86,25 @@ class BlockIndex:
     def keep_checksums(self, block_id: int, entry: int, checksums: Checksums | None) -> None:
         """Keep the checksums of a block, or with None forget them."""
         record = b"" if checksums is None else checksums.record()
-        data, at = _OWNER.pack(block_id, entry, len(record), record[-4:]) + record, self._places[_SLOTS]
+        data, at = _OWNER.pack(block_id, entry, len(record), record[-4:]) + record, self._places[_NEXT_RECORD]
         if len(data) > RECORDS_BYTES:
             return
-        if at + len(data) > RECORDS_BYTES:
+        wanted_bytes = RECORD_BYTES_PER_BLOCK * self._places[_BLOCK_COUNT]
+        if at + len(data) > min(max(RECORDS_BYTES, wanted_bytes), RECORDS_BYTES_MAX):
             at = 0
-        self._places[_SLOTS] = at + len(data)
+        self._places[_NEXT_RECORD] = at + len(data)
         self._memory[_RECORDS_AT + at : _RECORDS_AT + at + len(data)] = data
-        self._places[((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS] = at
+        word = ((block_id >> SEQUENCE_BITS) + (block_id & SEQUENCE_MAX) * _STRIDE) % _SLOTS
+        while self._words[word] not in (entry, _NEVER_USED) and word + _SLOTS < _WORDS:
+            word += _SLOTS
+        self._places[word] = at
 
 
 class WrittenIndex(BlockIndex):
     """A new table, for the main process."""
 
     def __init__(self, locations: Sequence[Location]) -> None:
-        self.descriptor = shared_memory("block-index", _RECORDS_AT + RECORDS_BYTES)
+        self.descriptor = shared_memory("block-index", _RECORDS_AT + RECORDS_BYTES_MAX)
         super().__init__(self.descriptor)
         self._directories = {location: number for number, location in enumerate(locations[: DIRECTORY_MASK + 1])}
         self._serial = 0
@@ -118,9 +127,11 @@ class WrittenIndex(BlockIndex):
                 self._serial = self._serial % _SERIAL_MAX + 1
                 kind = IS_PARTIAL if type(block) is PartialBlock else 0
                 words[at] = tag << _SLOT_BITS | self._serial << _SERIAL_SHIFT | kind | directory
+                self._places[_BLOCK_COUNT] += 1
                 return
             if word == _NEVER_USED:
                 return
             if not is_served and word >> _SLOT_BITS == tag:
                 words[at] = _DELETED
+                self._places[_BLOCK_COUNT] -= 1
                 return

@@ -71,6 +71,7 @@ class LengthCheck:
         doubtful = self._blocks.doubtful
         if len(doubtful) > ASKED_AT_ONCE:
             log.info("Asking the master for the lengths of %d blocks", len(doubtful))
+            await self._clear_doubts()
 
         async def work() -> None:
             while doubtful:
@@ -90,6 +91,15 @@ class LengthCheck:
         for error in ended:
             if error is not None:
                 raise error
+
+    async def _clear_doubts(self) -> None:
+        """Find the doubtful blocks that are whole, many in each call: a load may have written a million of them."""
+        blocks, rest = self._blocks, iter(list(self._blocks.doubtful))
+        while (asked := list(itertools.islice(rest, ASKED_TOGETHER))) and (lengths := await self._ask_many(asked)):
+            for block_id, length in zip(asked, lengths, strict=False):
+                if (block := blocks.store.committed(block_id)) is not None and block.length_bytes == length:
+                    blocks.doubtful.discard(block_id)
+                    blocks.unchecked.discard(block_id)
 
     async def run(self) -> None:
         """Check the blocks that readers doubt, until cancelled."""
@@ -117,6 +127,7 @@ class LengthCheck:
         """Compare some of the blocks that were found at the start and not compared yet."""
         asked = list(itertools.islice(self._blocks.unchecked, ASKED_TOGETHER))
         if not asked:
+            self._blocks.unchecked.clear()  # only this frees the table of an emptied set
             return
         lengths: Sequence[int | None] = await self._ask_many(asked)
         if not lengths:
