@@ -40,6 +40,7 @@ from pyalluxio.wire.blocks.read_frames import (
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.links.read_link import LATE_S
+from pyalluxio.wire.pace import poll_factor
 
 if TYPE_CHECKING:
     import random
@@ -269,7 +270,9 @@ class Hits:
         try:
             await self._context.workers()
         finally:
-            self._listed_until_s = self._context.clock() + self._context.settings.workers_refresh_s
+            # An old list only causes misses, and those renew it at the usual interval.
+            factor = poll_factor(len(self._context.workers_known))
+            self._listed_until_s = self._context.clock() + factor * self._context.settings.workers_refresh_s
 
     async def _route_of(self, slot: int) -> _Route | None:
         routes, holders = self._routes, self._holders  # in this order: the loop may replace both meanwhile

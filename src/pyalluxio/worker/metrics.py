@@ -221,6 +221,7 @@ class ReportedCounters:
         self._simulated: list[float] = []  # see `MissCurve.take`
         self._batch: pb.ReadBatch | None = None  # sent, and not acknowledged
         self._batch_count = 0
+        self.rows_max = BATCH_ROWS_MAX  # fewer in a large cluster
 
     def add_reads(self, reads: ReadCounts, simulated: Sequence[float]) -> None:
         self._reads.add_all(reads)
@@ -235,7 +236,7 @@ class ReportedCounters:
             return pb.ReadBatch()
         self._batch_count += 1
         self._batch = batch = pb.ReadBatch(number=self._batch_count)
-        self._reads.thin(BATCH_ROWS_MAX)
+        self._reads.thin(min(self.rows_max, BATCH_ROWS_MAX))
         for user, kind, files in self._reads:
             batch.files.add(user=user, kind=kind, fileIds=files, counts=files.values())
         if self._simulated:

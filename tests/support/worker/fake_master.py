@@ -29,6 +29,7 @@ class FakeMaster:
         self.registrations: list[list[Any]] = []  # the messages of each
         self.heartbeats: list[Any] = []
         self.failing_heartbeats = 0
+        self.worker_count = 1
         self.commands: list[Any] = []
         self.commits: list[Any] = []
         self.lengths: dict[int, int] = {}
@@ -71,6 +72,7 @@ class FakeMaster:
         answer = blocks_pb.BlockHeartbeatPResponse(command=command)
         if self.is_ours:
             answer.term, answer.leads, answer.acknowledgedReport = 1, True, request.reportNumber
+            answer.workerCount = self.worker_count
             if self.only_there is not None:
                 answer.onlyHere = self.only_there
         return answer

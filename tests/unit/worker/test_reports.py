@@ -74,6 +74,25 @@ async def test_worker_without_blocks_registers(tmp_path: Path) -> None:
         assert reporter.is_registered
 
 
+@pytest.mark.parametrize(("worker_count", "row_count", "poll_factor"), [(3, 200, 1), (1000, 2, 5)])
+async def test_a_worker_among_many_holds_back(
+    tmp_path: Path, worker_count: int, row_count: int, poll_factor: int
+) -> None:
+    """Each master would sort 256,000 counts a second. The sum of the hits has to stay exact."""
+    blocks, metrics = open_blocks(tmp_path), WorkerMetrics()
+    async with running_master() as (master, link):
+        master.is_ours, master.worker_count = True, worker_count
+        reporter = Reporting(link, blocks, metrics, ADDRESS, QUICK)
+        async with in_background(reporter.run()):
+            await until(lambda: len(master.heartbeats) > 2 and link.poll_factor == poll_factor)
+            metrics.add_hits([("ann", block_id(number, 0), 10, 10) for number in range(200)])
+            await until(lambda: any(each.reads.files for each in master.heartbeats))
+        (counts,) = (files.counts for each in master.heartbeats for files in each.reads.files)
+        assert (len(counts), sum(counts)) == (row_count, 2000)
+        await reporter.close()
+    blocks.close()
+
+
 async def test_heartbeat_reports_differences(tmp_path: Path) -> None:
     """The master's view must follow the worker's blocks, without a complete report every second."""
     async with reporting(tmp_path) as (master, _, blocks, reporter):

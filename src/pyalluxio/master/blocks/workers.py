@@ -92,6 +92,11 @@ class WorkerRegistry:
 
     # --- reading -----------------------------------------------------------------------------------------------------
 
+    @property
+    def worker_count(self) -> int:
+        """In all states."""
+        return len(self._workers)
+
     def worker(self, worker_id: int) -> Worker | None:
         return self._workers.get(WorkerId(worker_id))
 

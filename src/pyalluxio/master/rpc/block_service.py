@@ -347,6 +347,7 @@ class BlockMasterWorkerService:
             self._metrics.take_report(request, request.options.metrics)
             return response
         response.leads, response.term = leads, self._blocks.term()
+        response.workerCount = self._blocks.registry.worker_count
         if leads:
             response.mastersVersion = self._masters_version()
         worker = self._blocks.registry.worker(request.workerId)
@@ -382,6 +383,8 @@ class BlockMasterWorkerService:
 
     def _with_changes(self, report: Heartbeat, changes: _Changes) -> Heartbeat:
         removed, added = changes
+        if not (removed or added):
+            return report
         added_ids = [block_id for _, _, block_ids in added for block_id in block_ids]
         block_records.check_ids(added_ids)
         unknown = self._blocks.metadata.unknown_blocks(added_ids)

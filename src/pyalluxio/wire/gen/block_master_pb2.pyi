@@ -399,20 +399,22 @@ class BlockHeartbeatPRequest(_message.Message):
     def __init__(self, workerId: _Optional[int] = ..., usedBytesOnTiers: _Optional[_Mapping[str, int]] = ..., removedBlockIds: _Optional[_Iterable[int]] = ..., addedBlocksOnTiers: _Optional[_Mapping[str, TierList]] = ..., options: _Optional[_Union[BlockHeartbeatPOptions, _Mapping]] = ..., lostStorage: _Optional[_Mapping[str, StorageList]] = ..., addedBlocks: _Optional[_Iterable[_Union[LocationBlockIdListEntry, _Mapping]]] = ..., reportSession: _Optional[int] = ..., reportNumber: _Optional[int] = ..., acknowledgedReport: _Optional[int] = ..., digestTiers: _Optional[_Iterable[str]] = ..., blockCounts: _Optional[_Iterable[int]] = ..., blockMarks: _Optional[_Iterable[int]] = ..., leaving: _Optional[bool] = ..., activeStreams: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[_problems_pb2.DirectorySpace, _Mapping]]] = ..., partialBlockIds: _Optional[_Iterable[int]] = ..., partialBytes: _Optional[_Iterable[int]] = ..., partialTiers: _Optional[_Iterable[str]] = ..., reads: _Optional[_Union[_cache_use_pb2.ReadBatch, _Mapping]] = ...) -> None: ...
 
 class BlockHeartbeatPResponse(_message.Message):
-    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion")
+    __slots__ = ("command", "acknowledgedReport", "leads", "term", "onlyHere", "mastersVersion", "workerCount")
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGEDREPORT_FIELD_NUMBER: _ClassVar[int]
     LEADS_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     ONLYHERE_FIELD_NUMBER: _ClassVar[int]
     MASTERSVERSION_FIELD_NUMBER: _ClassVar[int]
+    WORKERCOUNT_FIELD_NUMBER: _ClassVar[int]
     command: _common_pb2.Command
     acknowledgedReport: int
     leads: bool
     term: int
     onlyHere: int
     mastersVersion: int
-    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ...) -> None: ...
+    workerCount: int
+    def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
     __slots__ = ("tookMoreBlocks",)

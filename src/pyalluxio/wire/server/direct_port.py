@@ -52,7 +52,8 @@ log = logging.getLogger(__name__)
 GREETING_TIMEOUT_S = 5.0
 GREETING_BYTES_MAX = 4096
 # Further clients use gRPC. Each link takes a descriptor, which files and gRPC's connections need more.
-LINKS_MAX = 256
+# A leader needs two for each worker, whose calls would cost it twice as much over gRPC.
+LINKS_MAX = 8192
 DESCRIPTORS_SHARE = 1 / 8
 CANCELLED_WITHIN_S = 1.0
 # What a header takes in memory in addition to its text.

@@ -27,6 +27,7 @@ from pyalluxio import __version__
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.ids import BlockId
 from pyalluxio.retry import Retry, RetryPolicy
+from pyalluxio.wire import pace
 from pyalluxio.wire.gen import block_master_pb2 as pb
 from pyalluxio.wire.gen import common_pb2, problems_pb2
 from pyalluxio.worker import metrics as counters
@@ -130,6 +131,7 @@ class MasterReporter:
         # Changes when there is a new master to report to; 0 from official ones.
         self.masters_version = 0
         self.worker_id = 0
+        self.worker_count = 0  # of the cluster; 0 from official and older masters
         self.last_contact_s: float | None = None
         self.last_error: AlluxioError | None = None
 
@@ -351,6 +353,8 @@ class MasterReporter:
         self.last_contact_s = self._clock()
         is_numbering = self._is_numbering = answer.HasField("term")
         self._is_in_step = not is_numbering
+        self.worker_count = answer.workerCount
+        self._reported.rows_max = pace.share(pace.READ_ROWS, self.worker_count)
         if is_numbering and answer.acknowledgedReport != number:
             self._changes.restore(changed)
             self._partial_changes.restore(partial)

@@ -63,6 +63,7 @@ class MasterLink(ReportCalls):
 
     def __init__(self, finder: LeaderFinder, options: ChannelOptions, policy: RetryPolicy | None = None) -> None:
         self.finder = finder
+        self.poll_factor = 1.0  # see `wire/pace.py`
         self._options = options
         self._policy = policy or RetryPolicy()
         self._channel: Channel | None = None

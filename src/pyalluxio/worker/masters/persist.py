@@ -104,7 +104,7 @@ class Persister:
         """Report and fetch assignments until cancelled, and soon after a file is done."""
         failing = False
         while True:
-            pause_s, count, has_reported = self._interval_s, 0, bool(self._done)
+            pause_s, count, has_reported = self._interval_s * self._link.poll_factor, 0, bool(self._done)
             try:
                 count = await self.exchange()
                 failing = False

@@ -65,7 +65,7 @@ class PinList:
                 if not failing:
                     log.warning("The pin list was not refreshed: %s", error)
                 failing = True
-            await asyncio.sleep(self._interval_s)
+            await asyncio.sleep(self._interval_s * self._link.poll_factor)
 
     async def refresh(self) -> None:
         await self._follow_master()

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, FailedPrecondition, NotFound, Unavailable
+from pyalluxio.wire import pace
 from pyalluxio.wire.client.channel import ChannelOptions
 from pyalluxio.worker.disk.identity import Identity
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
@@ -363,6 +364,8 @@ class Reporting:
                 for task in done:
                     task.result()
                 self._check_silence(self._started_s)
+                counts = (each.worker_count for each in self._reporters.values() if each.last_error is None)
+                self._link.poll_factor = pace.poll_factor(max(counts, default=0))
         finally:
             self._is_running = False
             await _cancelled([*self._tasks.values(), following])

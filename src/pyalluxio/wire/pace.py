@@ -1,0 +1,23 @@
+"""How workers and clients hold back in a large cluster, so that the leader's work does not grow with it. Pure.
+
+Heartbeats and renewals of leases keep their intervals, since the detection of failures depends on them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+SMALL_CLUSTER_WORKERS: Final = 200
+POLL_FACTOR_MAX: Final = 5.0  # the leader takes a worker for one that persists files if it has asked within 15 s
+# Counts of reads in one heartbeat of all workers together. A master looks up only half as many files a second.
+READ_ROWS: Final = 2048
+
+
+def poll_factor(worker_count: int) -> float:
+    """Return by how much to stretch the pause between two questions whose answer seldom changes."""
+    return min(max(1.0, worker_count / SMALL_CLUSTER_WORKERS), POLL_FACTOR_MAX)
+
+
+def share(total: int, worker_count: int) -> int:
+    """Return how much of a sample each worker contributes, at least 1."""
+    return max(1, total // max(1, worker_count))
