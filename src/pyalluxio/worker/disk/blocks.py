@@ -25,6 +25,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import itertools
 import json
 import logging
 import os
@@ -70,6 +71,7 @@ REMEMBERED_MAX = 64
 _MEMORY_TYPES = ("tmpfs", "ramfs")
 _PROBE = "probe"
 _ATTEMPTS_MAX = 5
+_INODES_PER_GROUP = 512
 # Errors that pass, and say nothing about a file: the process or its host is short of something.
 _SHORTAGES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.EINTR})
 # Errors that do not indicate a failing disk.
@@ -621,7 +623,9 @@ class BlockFiles:
     def _scan(self, location: Location) -> list[FoundBlock]:
         path = self._directories[location]
         blocks: list[FoundBlock] = []
-        has_marks = _has_marks(path)
+        has_marks, progress = _has_marks(path), itertools.count(1)
+        # A folder lists its names by their hashes. In that order each status would be a random read of the disk.
+        by_inodes: dict[int, list[str]] = {}
         with os.scandir(path) as entries:
             for entry in entries:
                 if entry.name in (self._temporary_folder, IDENTITY_FILE, private_folder.MARK_FILE):
@@ -634,16 +638,20 @@ class BlockFiles:
                     log.warning("Deleting folder %s: it contains no blocks", entry.path)
                     shutil.rmtree(entry.path)
                 elif entry.name.isascii() and entry.name.isdigit() and entry.is_file(follow_symlinks=False):
-                    found = entry.stat()
-                    is_pinned = bool(found.st_mode & PINNED_BIT) or not has_marks
-                    if not has_marks:
-                        with suppress(PermissionError):
-                            os.chmod(entry.path, self._permissions | PINNED_BIT)
-                    blocks.append(FoundBlock(BlockId(int(entry.name)), found.st_size, is_pinned, found.st_mtime))
-                    self._found_count[location] = len(blocks)
+                    by_inodes.setdefault(entry.inode() // _INODES_PER_GROUP, []).append(entry.name)
+                    self._found_count[location] = next(progress)
                 else:
                     log.warning("Deleting file %s: it is not a block", entry.path)
                     os.unlink(entry.path)
+        for group in sorted(by_inodes):
+            for name in by_inodes.pop(group):
+                found = os.lstat(f"{path}/{name}")
+                is_pinned = bool(found.st_mode & PINNED_BIT) or not has_marks
+                if not has_marks:
+                    with suppress(PermissionError):
+                        os.chmod(f"{path}/{name}", self._permissions | PINNED_BIT)
+                blocks.append(FoundBlock(BlockId(int(name)), found.st_size, is_pinned, found.st_mtime))
+                self._found_count[location] = next(progress)
         return blocks
 
     def _scan_partial(self, location: Location) -> list[FoundPartial]:
