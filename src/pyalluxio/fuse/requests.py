@@ -148,13 +148,15 @@ class Requests:
         node = await self._names.look_up(self._nodes[request.node_id], existing_name(name), request.pid)
         if node is None and len(name) > paths.NAME_BYTES_MAX:  # only other clients can create such a name
             raise Refused(errno.ENAMETOOLONG)
+        if node is not None and node.shown_bytes is not None:
+            await self._show_growth(node)
         return protocol.missing_entry(self._tree.options.negative_timeout) if node is None else self._entry(node)
 
     async def _create(self, request: Request) -> bytes:
         flags, mode, umask = protocol.CREATE_IN.unpack_from(request.body)
         name = new_name(*names(request.body[protocol.CREATE_IN.size :], 1))
         node, handle_id = await self._names.create(self._nodes[request.node_id], name, flags, mode, request, umask)
-        return self._entry(node) + self._opened(handle_id, is_written=True)
+        return self._entry(node) + self._opened(handle_id, node, is_written=True)
 
     async def _mkdir(self, request: Request) -> bytes:
         mode, umask = protocol.MKDIR_IN.unpack_from(request.body)
@@ -205,6 +207,14 @@ class Requests:
         await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
         return b""
 
+    async def _show_growth(self, node: Node) -> None:
+        """Like that of the tree, for a node that the kernel may forget meanwhile."""
+        node.handles += 1
+        try:
+            await self._tree.show_growth(node)
+        finally:
+            node.handles -= 1
+
     def _node(self, node_id: int, kind: int) -> Node:
         """Return a node that must be of this type."""
         node = self._nodes[node_id]
@@ -230,6 +240,8 @@ class Requests:
     async def _getattr(self, request: Request) -> bytes:
         node = self._nodes[request.node_id]
         await self._metadata.current(node)
+        if node.shown_bytes is not None:
+            await self._tree.show_growth(node)
         return protocol.attributes(self._tree.stat(node), self._tree.valid_s(node))
 
     async def _setattr(self, request: Request) -> bytes:
@@ -298,10 +310,20 @@ class Requests:
             return await (
                 _refuse_change(request) if is_writing(flags) else self._open_through(node, flags, request.pid)
             )
-        return self._opened(await self._files.open(node, flags, request.pid), is_written=is_writing(flags))
+        return self._opened(await self._open_handle(node, flags, request.pid), node, is_written=is_writing(flags))
+
+    async def _open_handle(self, node: Node, flags: int, pid: int) -> int:
+        handle_id = await self._files.open(node, flags, pid)
+        if node.shown_bytes is not None:
+            try:
+                await self._tree.show_growth(node)
+            except BaseException:
+                await self._end_handle(handle_id)
+                raise
+        return handle_id
 
     async def _open_through(self, node: Node, flags: int, pid: int) -> bytes:
-        handle_id = await self._files.open(node, flags, pid)
+        handle_id = await self._open_handle(node, flags, pid)
         # The kernel would open the backing file with O_DIRECT, too, which ramfs refuses.
         status = None if flags & os.O_DIRECT else self._files.status_of(handle_id)
         try:
@@ -310,12 +332,14 @@ class Requests:
             await self._end_handle(handle_id)
             raise
         if not backing_id:
-            return self._opened(handle_id, is_written=False)
+            return self._opened(handle_id, node, is_written=False)
         return protocol.OPEN_OUT.pack(handle_id, protocol.PASSTHROUGH | protocol.NO_FLUSH, backing_id)
 
-    def _opened(self, handle_id: int, *, is_written: bool) -> bytes:
-        # A node is one version of a file, so its cached pages stay right.
-        caching = protocol.DIRECT_IO if self._tree.options.direct_io else protocol.KEEP_CACHE
+    def _opened(self, handle_id: int, node: Node, *, is_written: bool) -> bytes:
+        # A node is one version of a file, so its cached pages stay right. But the kernel would take an incomplete
+        # file for an empty one, and answer its reads by itself.
+        is_cached = not self._tree.options.direct_io and (node.attributes.is_complete or node.is_dirty)
+        caching = protocol.KEEP_CACHE if is_cached else protocol.DIRECT_IO
         return protocol.OPEN_OUT.pack(handle_id, caching | (0 if is_written else protocol.NO_FLUSH), 0)
 
     async def _read(self, request: Request) -> bytes | memoryview:

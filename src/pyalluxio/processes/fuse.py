@@ -34,6 +34,7 @@ from pyalluxio.fuse.inodes.local_users import LocalUsers
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import device, mount_table
 from pyalluxio.fuse.kernel.connection import Connection
+from pyalluxio.fuse.kernel.invalidation import Invalidation
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.requests import Requests
@@ -102,6 +103,8 @@ async def _run(
             descriptor, requests, memory, options.max_readahead, wants_passthrough=options.passthrough
         )
         requests.passthrough.descriptor = descriptor
+        invalidation = Invalidation(descriptor)
+        tree.drop_pages = invalidation.drop_pages
         requests.prune = connection.prune
         requests.cached_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
@@ -134,6 +137,7 @@ async def _run(
                 await _unmount(own, connection, options.stop_timeout)
                 is_unused = connection.ended.is_set()
             await connection.close(CLOSE_TIMEOUT_S)
+            invalidation.close()
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(requests.close(is_unused=is_unused, unmounted_s=unmounted_s), CLOSE_TIMEOUT_S)
             log.info("%s is unmounted", folder)

@@ -197,3 +197,20 @@ def test_git_clone_asks_for_little_more_than_it_stores(folder: Folder, tmp_path:
     # Listings depend on the time that it takes, and on whether /proc shows which lookups are those of opens.
     assert requests.count("HEAD") <= 60
     assert len(requests) - requests.count("LIST") <= 220
+
+
+def test_a_log_that_is_closed_after_each_record_is_uploaded_seldom(folder: Folder) -> None:
+    """TensorBoard's SummaryWriter does that. Each record cost a HEAD, and every fifth one a PUT of the whole file."""
+    folder.here.mkdir()
+    events = folder.host.mount("write_type=ASYNC_THROUGH", f"/b/{folder.here.name}").here / "events"
+    records = [content(LARGE, 0), *(content(42, number) for number in range(500))]  # images, then scalars
+    events.write_bytes(b"")
+    folder.requests()
+    for record in records:
+        with events.open("ab") as file:
+            file.write(record)
+    os.getxattr(events, "system.alluxio.persisted")
+    requests = folder.requests()
+    print(requests)
+    assert folder.stored("events") == b"".join(records)
+    assert requests.count("PUT") <= 10 and len(requests) <= 40

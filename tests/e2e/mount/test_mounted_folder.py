@@ -224,9 +224,8 @@ def test_deleted_files_stay_usable_while_they_are_open(place: Place, fs: FileSys
 
 def test_without_staging_a_large_file_cannot_be_changed(place: Place, fs: FileSystem, host: Host) -> None:
     fs.write_bytes(f"{place.path}/f", LARGE)
-    for mode in ("ab", "r+b"):
-        with (place.plain / "f").open(mode, buffering=0) as file, fails(errno.EOPNOTSUPP):
-            file.write(bytes([LARGE[0] ^ 1]))  # writing the stored bytes again is allowed
+    with (place.plain / "f").open("r+b", buffering=0) as file, fails(errno.EOPNOTSUPP):
+        file.write(bytes([LARGE[0] ^ 1]))  # writing the stored bytes again is allowed
     descriptor = os.open(place.plain / "f", os.O_WRONLY | os.O_TRUNC)
     os.write(descriptor, LARGE[::-1])
     with fails(errno.EOPNOTSUPP):
@@ -235,6 +234,13 @@ def test_without_staging_a_large_file_cannot_be_changed(place: Place, fs: FileSy
         os.close(descriptor)
     assert fs.read_bytes(f"{place.path}/f") == (place.plain / "f").read_bytes() == LARGE
     assert "-o staging=FOLDER" in host.log_text()
+
+
+def test_appends_of_any_size_need_no_staging(place: Place, fs: FileSystem) -> None:
+    fs.write_bytes(f"{place.path}/f", LARGE)
+    with (place.plain / "f").open("ab") as file:
+        file.write(LARGE[::-1])
+    assert fs.read_bytes(f"{place.path}/f") == LARGE + LARGE[::-1]
 
 
 def test_only_its_creator_reads_a_file_that_is_being_streamed(place: Place, fs: FileSystem, host: Host) -> None:
@@ -272,7 +278,9 @@ def test_close_keeps_what_another_client_has_set(place: Place, fs: FileSystem, m
         os.setxattr(file.fileno(), "user.both", b"mine")
         fs.set_attribute(path, mode=0o600, xattr={"user.both": b"theirs", "user.theirs": b"new", "user.added": b"new"})
     status = fs.get_status(path)
-    assert (status.mode, status.xattr) == (0o600, {"user.both": b"mine", "user.theirs": b"new", "user.added": b"new"})
+    xattr = {name: value for name, value in status.xattr.items() if not name.startswith("pyalluxio.append.")}
+    both = b"theirs" if mode == "ab" else b"mine"  # a log's attributes are set at once, so the later value stays
+    assert (status.mode, xattr) == (0o600, {"user.both": both, "user.theirs": b"new", "user.added": b"new"})
 
 
 def test_the_later_of_two_modes_stays(place: Place, fs: FileSystem) -> None:
@@ -586,5 +594,8 @@ def test_a_new_version_keeps_the_metadata_of_an_object(place: Place, fs: FileSys
     fs.write_bytes(f"{place.path}/object", b"old", xattr={**kept, s3_attributes.ETAG: b"old"})
     with (place.plain / "object").open("ab") as file:
         file.write(b"+")
-    assert fs.get_status(f"{place.path}/object").xattr == kept
+    xattr = fs.get_status(f"{place.path}/object").xattr
+    assert {
+        name: value for name, value in xattr.items() if not name.startswith(("pyalluxio.append.", "s3_as_of"))
+    } == kept
     assert os.listxattr(place.plain / "object") == []

@@ -34,6 +34,7 @@ async def test_a_commit_keeps_the_change(tmp_path: Path, monkeypatch: pytest.Mon
         node = await tree.look_up(tree.nodes.root, "f")
         assert node is not None
         draft = Draft(tree, node, Budget(Staging(options)))
+        await draft.truncate(1)  # or the empty file would need no new version
         await draft.truncate(0)
         await draft.commit()
         new = await fs.get_status("/f")

@@ -13,6 +13,7 @@ from pyalluxio.errors import FailedPrecondition
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.kernel import shared_memory
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, Op, Request
 from pyalluxio.fuse.recovery import continuation
 from pyalluxio.processes import mount_launch
 
@@ -47,3 +48,24 @@ def test_another_format_is_refused_before_the_old_process_ends() -> None:
         launch.write(json.dumps({"format": 3}).encode())
         with pytest.raises(FailedPrecondition, match="has format 3, .* reads formats 1 to 2"):
             mount_launch.read_launch(launch.fileno())
+
+
+def test_long_appends_outlive_the_process() -> None:
+    """Their writer would get EIO. The last request may not have left the inbox."""
+    descriptors = shared_memory.create()
+    try:
+        memory = shared_memory.SharedMemory(descriptors)
+        requests = [Request(Op.WRITE, number, 2, 0, 0, 0, os.urandom(50_001)) for number in (1, 2, 3, 4)]
+        for request in requests:
+            data = IN_HEADER.pack(IN_HEADER.size + len(request.body), *request[:-1]) + request.body
+            memory.inbox[: len(data)] = data
+            memory.keep(request.id, len(data))
+            memory.clear_inbox()
+            if request is not requests[-1]:
+                memory.keep_body(request)
+            memory.drop(1)
+        taken = shared_memory.SharedMemory(descriptors).take_over()
+        assert [each.request for each in taken if each.is_whole] == requests[1:]
+    finally:
+        for descriptor in descriptors:
+            os.close(descriptor)

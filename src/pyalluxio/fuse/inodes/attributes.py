@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from pyalluxio.client.acl import bits_of
+from pyalluxio.fuse.rules.versions import Version
 from pyalluxio.path import STICKY
 from pyalluxio.ufs import fingerprint
 
@@ -53,6 +54,7 @@ class Attributes(Struct, array_like=True, gc=False):
     # The permissions of the owning group if the ACL has a mask. As on Linux, `mode` then has the mask in their place.
     group_bits: int | None = None
     stable_id: int = 0  # of a path that was loaded from the under storage
+    origin_id: int = 0  # see `Version`; 0: the file's own id
 
     @classmethod
     def of(cls, status: FileInfo) -> Attributes:
@@ -77,7 +79,13 @@ class Attributes(Struct, array_like=True, gc=False):
             status.is_volatile and not status.is_directory,  # names below a directory are looked up by their whole path
             None if mask is None else status.mode >> 3 & 7,
             status.loaded_id,
+            status.origin_id,
         )
+
+    @property
+    def version(self) -> Version:
+        """What the rules need to know of a regular file."""
+        return Version(self.file_id, self.origin_id or self.file_id, self.size_bytes, self.is_complete)
 
     @property
     def modified_ns(self) -> int:
@@ -126,6 +134,10 @@ class Attributes(Struct, array_like=True, gc=False):
     def mtime_value(self, modified_ns: int) -> bytes:
         """Return the value of `MTIME` for a time."""
         return (f"{modified_ns}@{self.modified_ms}" if self.kind == stat.S_IFDIR else str(modified_ns)).encode()
+
+    def is_continued_by(self, now: Attributes) -> bool:
+        """Return whether a later status of the same path is that of this file with further bytes."""
+        return self.kind == now.kind == stat.S_IFREG and self.version.is_continued_by(now.version)
 
     def is_same_file(self, now: Attributes) -> bool:
         """Return whether the kernel may keep what it has cached, given a later status of the same path."""

@@ -1,8 +1,8 @@
 """The local copies of files that the supervisor keeps open, so that they outlive the mount's process.
 
 A copy is kept for a file that is deleted while it is open, for one whose close has succeeded before its commit, and for
-all drafts during an upgrade. It ends before the next change of the content. The log of `continuation` says which copies
-are valid; the supervisor only has their descriptors.
+all drafts during an upgrade. It ends before the next change of the content. The tail of a log is kept all the time.
+The log of `continuation` says which copies are valid; the supervisor only has their descriptors.
 """
 
 from __future__ import annotations
@@ -15,15 +15,17 @@ from itertools import count
 from msgspec import Struct
 
 from pyalluxio.fuse.inodes.nodes import Node, Nodes
+from pyalluxio.fuse.rules.logs import Log
 
 log = logging.getLogger(__name__)
 
 
 class Copy(Struct, array_like=True, gc=False):
-    """What a draft needs besides its bytes; the fields are named after those of `Draft`.
+    """What a draft needs besides its bytes; the fields are named after those of `DraftState`.
 
     upload_id  the file that its commit would complete
     number     by which the supervisor knows it
+    appended_from  only from processes of formats 1 and 2: where its changes begin, if all are appends
     """
 
     length: int
@@ -34,6 +36,7 @@ class Copy(Struct, array_like=True, gc=False):
     is_sized_ahead: bool
     is_closed_in_doubt: bool
     number: int = 0
+    is_blank: bool = False
 
 
 class Copies:
@@ -46,7 +49,7 @@ class Copies:
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
         self._numbers = count(1)
-        self.kept: dict[int, Copy] = {}
+        self.kept: dict[int, Copy | Log] = {}
         self.send: Callable[[int, int | None], bool] = lambda _number, _descriptor: False
         self.save: Callable[[], None] = lambda: None
 
@@ -68,13 +71,26 @@ class Copies:
                 log.warning('"%s" would not survive the end of this process: %s', node.name, error)
                 return False
         self.kept[node.id] = copy
+        self.save_now(node)
+        return True
+
+    def keep_tail(self, node: Node, state: Log, descriptor: int) -> None:
+        """Keep the file with a node's tail, which takes the place of its former one in one step."""
+        former = self.kept.pop(node.id, None)
+        former_number, state.number = former and former.number, next(self._numbers)
+        if self.send(state.number, descriptor):
+            self.kept[node.id] = state
+        self.save_now(node)
+        if former_number:
+            self.send(former_number, None)
+
+    def save_now(self, node: Node) -> None:
+        """Log a node with the facts of its copy."""
         self._nodes.unsaved.add(node)
         self.save()
-        return True
 
     def drop(self, node: Node) -> None:
         """End a node's copy, if it has one."""
         if (copy := self.kept.pop(node.id, None)) is not None:
-            self._nodes.unsaved.add(node)
-            self.save()
+            self.save_now(node)
             self.send(copy.number, None)

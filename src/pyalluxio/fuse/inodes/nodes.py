@@ -5,6 +5,8 @@ Rule 1: a node is one version of a file. If another client replaces the file, it
 Rule 2: changes through this mount keep the node, since the kernel's cache has seen them.
 Rule 3: a status counts only if it was requested after the node's last change, and not while the node has changes
         that the cluster lacks.
+Rule 4: a node follows the appends of other clients, which change none of its bytes.
+Rule 5: a lock switches its node to the latest version. The node gets its path back, but lookups may lead elsewhere.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from pyalluxio import path as paths
 from pyalluxio.fuse.inodes.attributes import Attributes, inode_number
 from pyalluxio.fuse.kernel.protocol import ROOT_ID
 from pyalluxio.fuse.kernel.refusals import stale
+from pyalluxio.fuse.rules.logs import Ending
 
 
 class Node:
@@ -33,12 +36,15 @@ class Node:
     leased      the stamp of a worker's status, and `known_s` as long as `attributes` are those of that status
     read_bytes  the sum of the kernel's reads
     was_read    the cluster has delivered bytes of this version, which the kernel may still have
+    is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
+    shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.show_growth`
+    ending      the last bytes that this mount has appended
     """
 
     __slots__ = (
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
-        *("leased", "read_bytes"),
+        *("ending", "is_pinned", "leased", "read_bytes", "shown_bytes"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -57,7 +63,9 @@ class Node:
         self.leased: tuple[int, float] | None = None
         self.handles = self.read_bytes = 0
         self._is_dirty = False
-        self.is_deleted = self.was_listed = self.was_read = False
+        self.is_deleted = self.was_listed = self.was_read = self.is_pinned = False
+        self.shown_bytes: int | None = None
+        self.ending: Ending | None = None
 
     @property
     def lookups(self) -> int:
@@ -165,7 +173,9 @@ class Nodes:
         """Take in what the master had at a node's path; return False if that was another file, or none."""
         if node.is_dirty or asked_s < node.known_s:
             return True
-        if found is None or not (found is node.attributes or node.attributes.is_same_file(found)):
+        if found is None or not (
+            found is node.attributes or node.attributes.is_same_file(found) or self._follows(node, found)
+        ):
             if node.parent is not None:  # an earlier page of a listing would bring the old version back
                 node.parent.changed_s = max(node.parent.changed_s, asked_s)
             self.detach(node)
@@ -174,6 +184,23 @@ class Nodes:
             self.unsaved.add(node)
         node.attributes, node.known_s = found, asked_s
         return True
+
+    def _follows(self, node: Node, found: Attributes) -> bool:
+        """Prepare a node for another version, if rule 4 allows that."""
+        has_grown = found.size_bytes != node.attributes.size_bytes
+        if not node.attributes.is_continued_by(found) or (has_grown and node.is_pinned):
+            return False
+        if has_grown and node.shown_bytes is None:
+            node.shown_bytes = node.attributes.size_bytes
+        self.unsaved.add(node)
+        return True
+
+    def switch(self, node: Node, latest: Attributes, asked_s: float) -> None:
+        """Make a clean node another version of its path. The caller has the kernel drop its pages."""
+        node.attributes, node.known_s, node.parent = latest, asked_s, node.last_parent
+        node.shown_bytes = node.leased = None
+        node.was_read = False
+        self.unsaved.add(node)
 
     def add(self, parent: Node, name: str, attributes: Attributes, known_s: float) -> Node:
         """Return a new node at a name, in place of the one that was there."""

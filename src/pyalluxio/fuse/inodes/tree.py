@@ -11,6 +11,7 @@ import errno
 import math
 import os
 import stat
+from collections.abc import Awaitable, Callable
 from time import monotonic, time
 from typing import Any
 
@@ -32,6 +33,7 @@ from pyalluxio.fuse.inodes.path_gate import PathGate
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.rules.logs import Mark
 from pyalluxio.wire.blocks.read_frames import FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
@@ -71,6 +73,10 @@ class Tree:
         self.device: str | None = None  # as in the table of mounts, once it is mounted
         self.users = owners.users(self.own.name, options.uid)
         self.groups = owners.groups(options.gid)
+        # As `Invalidation.drop_pages`; set by the owner of the connection.
+        self.drop_pages: Callable[[int, int], Awaitable[bool]] = lambda _id, _offset: asyncio.sleep(0, True)
+        # A file remembers only its latest writers, so each open must not be a new one.
+        self.idle_marks: list[Mark] = []
         self._expected_reads = 0
         self._shared_inodes: dict[Node, int] = {}
         if options.cluster_permissions:
@@ -260,8 +266,22 @@ class Tree:
             if not node.handles and not node.is_deleted:
                 raise
 
+    async def show_growth(self, node: Node) -> None:
+        """Let the kernel learn the size of a file that other clients have appended to. The caller is outside the gate.
+
+        The kernel has filled the old last page with zeros. It drops that page by itself, but only after it has set the
+        new size, and a second reader could get the zeros in between.
+        """
+        old_bytes, new_bytes = node.shown_bytes, node.attributes.size_bytes
+        if old_bytes is not None:
+            await self.drop_pages(node.id, old_bytes)
+            if node.shown_bytes is not None and node.shown_bytes <= new_bytes:
+                node.shown_bytes = new_bytes if new_bytes < node.attributes.size_bytes else None
+
     def valid_s(self, node: Node) -> float:
         """Return how much longer a node's attributes may be used; 0 or less once they have expired."""
+        if node.shown_bytes is not None:
+            return 0.0
         if node.is_dirty:
             return self.options.attr_timeout
         if not node.attributes.is_complete or node.changed_s > node.known_s or node in self._shared_inodes:
@@ -276,7 +296,7 @@ class Tree:
         is_kernel_alone = self.options.kernel_checks_permissions and not self.options.impersonate
         return Stat(
             self._shared_inodes.get(node, node.inode),
-            facts.size_bytes,
+            facts.size_bytes if node.shown_bytes is None else node.shown_bytes,
             self.options.shown_mode(facts.mode_without_acl if is_kernel_alone else facts.full_mode),
             0 if node.is_deleted else 1,  # also for directories: it makes `find` stop counting on their subdirectories
             self.users.id_of(facts.owner),

@@ -73,6 +73,7 @@ class MountOptions:
     staging_size: int | None = None
     conf: str | None = None
     log: str | None = None
+    logs: str = ""
     temporary: str | None = None
     kernel_flags: set[str] = field(default_factory=set)
     properties: dict[str, str] = field(default_factory=dict)
@@ -189,6 +190,12 @@ def _name(text: str) -> str:
     return text
 
 
+def _patterns(text: str) -> str:
+    if not all(text.split(":")):
+        raise ValueError(text)
+    return text
+
+
 def _absolute(text: str) -> str:
     if not text.startswith("/"):
         raise ValueError(text)
@@ -205,6 +212,7 @@ _VALUES: dict[str, tuple[Callable[[str], object], str]] = {
     **dict.fromkeys(("umask", "fmask", "dmask"), (_mask, "an octal number up to 777, such as 022")),
     "hang_timeout": (_zero_or_a_second_at_least, "at least 1 second, or 0 for no limit"),
     "fsname": (_name, f"a name of 1 to {_FSNAME_BYTES_MAX} bytes"),
+    "logs": (_patterns, "patterns with colons between them, such as *.log:*.out"),
     "staging_size": (_size, "a size, such as 100GB"),
     "max_readahead": (_number, "a number of bytes below 4 GB"),
 }

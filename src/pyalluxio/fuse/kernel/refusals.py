@@ -50,3 +50,8 @@ def is_worth_logging(error: Exception) -> bool:
 def stale(reason: str = "") -> Refused:
     """Return the error for a file that is no longer at its path. Given a path, the kernel then looks it up again."""
     return Refused(errno.ESTALE, reason)
+
+
+def replaced(name: str) -> Refused:
+    """Return the error for an open file whose path has another one now."""
+    return stale(f'"{name}" was replaced, renamed or deleted by another client while it was open. Open it again.')

@@ -4,7 +4,8 @@ The supervisor keeps three anonymous files open, and only one process at a time 
 between any two instructions, so each change takes effect by the store of one 64-bit word, after its bytes are written.
 
     requests   a header of words; the inbox, into which the kernel writes each request; and a slot for each request
-               that is not answered yet. The inbox makes taking a request and recording it one step.
+               that is not answered yet. The inbox makes taking a request and recording it one step. After the slots
+               come areas for the bodies of appends that are too long for a slot, each with its request's id in front.
     two logs   records with their lengths in front. One log is current, and a snapshot starts the other one.
 
 Linux 6.9 can send the taken requests again (FUSE_NOTIFY_RESEND). The slots do that on every kernel, and also show which
@@ -13,6 +14,7 @@ requests were interrupted, and which have already been tried by several processe
 
 from __future__ import annotations
 
+import contextlib
 import mmap
 import os
 from collections.abc import Iterator, Sequence
@@ -21,12 +23,13 @@ from typing import NamedTuple
 
 from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
-from pyalluxio.fuse.kernel.protocol import IN_HEADER, TRANSFER_BYTES_MAX, Request
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, TRANSFER_BYTES_MAX, Request
 
 # Of this layout, of the records in `continuation`, and of the launch in `processes/mount_launch.py`.
 # Format 2 has the same layout. But its kernel leaves the umask to the mount, which a process of format 1 would ignore.
 FORMAT = 2
 REQUESTS_MAX = 32_768
+LONG_BODIES_MAX = 64
 # The log is replaced by a snapshot when it has grown by its first record's size, and by this much.
 LOG_SLACK_BYTES = 4 << 20
 
@@ -35,6 +38,7 @@ _INBOX, _INBOX_BYTES = 4096, TRANSFER_BYTES_MAX + 4096
 _SLOTS, _SLOT_BYTES = _INBOX + _INBOX_BYTES, 4096
 _LENGTH, _ATTEMPTS, _IS_INTERRUPTED, _SLOT_WORDS = range(4)  # the words before a slot's request; length 0: it is free
 _KEPT_BYTES_MAX = _SLOT_BYTES - 8 * _SLOT_WORDS
+_AREAS, _AREA_BYTES = _SLOTS + REQUESTS_MAX * _SLOT_BYTES, _INBOX_BYTES
 _RECORD_LENGTH = Struct("=I")
 
 
@@ -50,7 +54,7 @@ class Taken(NamedTuple):
 def create() -> list[int]:
     """Return the descriptors of the memory for a new mount. Pages take space only once they are used."""
     descriptors = [system_calls.memfd_create(f"alluxio-{name}") for name in ("requests", "log", "log")]
-    os.ftruncate(descriptors[0], _SLOTS + REQUESTS_MAX * _SLOT_BYTES)
+    os.ftruncate(descriptors[0], _AREAS)
     os.pwrite(descriptors[0], Struct("=QQQ8s").pack(FORMAT, 0, 0, os.urandom(8)), 0)
     return descriptors
 
@@ -81,6 +85,9 @@ class SharedMemory:
             self._words[word] = self._words[word]
         self._slots: dict[int, int] = {}  # the first word of each, by request id
         self._free: list[int] = []
+        self._descriptor = requests
+        areas = range(_AREAS, len(self._bytes), _AREA_BYTES)
+        self._area_ids = [self._words[start // 8] for start in areas]  # an area is free once its request has no slot
         self._log_bytes_max = LOG_SLACK_BYTES
 
     @property
@@ -110,6 +117,23 @@ class SharedMemory:
         words[slot + _LENGTH] = length
         self._slots[request_id] = slot
         return True
+
+    def keep_body(self, request: Request) -> None:
+        """Keep all of the latest request, so that the next process can repeat it. Without room it would fail there."""
+        ids = self._area_ids
+        if IN_HEADER.size + len(request.body) <= _KEPT_BYTES_MAX or request.id in ids:
+            return
+        index = next((index for index, request_id in enumerate(ids) if request_id not in self._slots), len(ids))
+        if index == LONG_BODIES_MAX:
+            return
+        start = _AREAS + index * _AREA_BYTES
+        with contextlib.suppress(OSError):
+            if index == len(ids):
+                os.ftruncate(self._descriptor, start + _AREA_BYTES)
+                ids.append(0)
+            if os.pwrite(self._descriptor, request.body, start + NUMBER.size) == len(request.body):
+                os.pwrite(self._descriptor, NUMBER.pack(request.id), start)
+                ids[index] = request.id
 
     def clear_inbox(self) -> None:
         """Note that the request in the inbox has a slot, or needs none."""
@@ -143,6 +167,11 @@ class SharedMemory:
             words[slot + _ATTEMPTS] += 1
             data = self._bytes[8 * (slot + _SLOT_WORDS) :][: words[slot + _LENGTH]]
             length, *fields = IN_HEADER.unpack_from(data)
+            if length > len(data) and fields[1] in self._area_ids:
+                body = self._bytes[_AREAS + self._area_ids.index(fields[1]) * _AREA_BYTES + NUMBER.size :]
+                data = memoryview(b"".join((data[: IN_HEADER.size], body[: length - IN_HEADER.size])))
+            elif length > len(data) and fields[1] == request_id:  # no later request has overwritten the inbox
+                data = self.inbox[:length]
             request = Request._make((*fields, bytes(data[IN_HEADER.size :])))
             taken.append(
                 Taken(request, length == len(data), words[slot + _ATTEMPTS], words[slot + _IS_INTERRUPTED] > 0)

@@ -4,12 +4,8 @@ The kernel sends FLUSH for every close(2), also of a duplicate or in a child pro
 program. RELEASE follows the last one, unseen by the program. So FLUSH commits, unless /proc shows that the file is
 still open for writing and another FLUSH will come.
 
-If /proc does not show the processes, a commit could put a half-written file in place of the old one. FLUSH then only
-uploads, which finds most errors, and RELEASE commits. Appends are the exception: they replace no bytes, and a close
-that succeeds must mean that they are stored.
-
-A write that was interrupted and not repeated shows that its program was killed, or gave up, in the middle of the file.
-The close of that handle fails, and its release discards the draft unless the file has other writers.
+Another client's incomplete file can be opened, so that it can be locked. It must not pass for an empty one, though:
+reads and changes fail with EBUSY until it is complete. Only under a lock it is empty, since no holder has stored more.
 """
 
 from __future__ import annotations
@@ -19,6 +15,7 @@ import contextlib
 import errno
 import logging
 import os
+import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
 from itertools import count
@@ -40,12 +37,15 @@ from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.connection import SENT
 from pyalluxio.fuse.kernel.protocol import Request
-from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
+from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced, stale
 from pyalluxio.fuse.ops.locks import Locks
 from pyalluxio.fuse.read.cached_reads import CachedReads
 from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.page_cache import PageCache
 from pyalluxio.fuse.read.reading import Reading
+from pyalluxio.fuse.rules import drafts, logs, versions
+from pyalluxio.fuse.rules.drafts import AtClose
+from pyalluxio.fuse.rules.versions import AfterLock
 from pyalluxio.fuse.write.content import CHUNK_BYTES, Budget
 from pyalluxio.fuse.write.draft import Draft, Write
 from pyalluxio.fuse.write.staging import Staging
@@ -55,8 +55,8 @@ log = logging.getLogger(__name__)
 PROC_TIMEOUT_S = 1.0
 # Of the threads that have written through a handle, so many are remembered.
 WRITERS_MAX = 8
-# The RELEASE after a last close arrives within this time.
-RELEASE_WITHIN_S = 2.0
+# A new holder of a lock waits so long for programs that read the old version without one.
+READERS_WAIT_S = 2.0
 # An appender waits so long for a file that another client is creating, as `echo line >> file` does in a moment.
 CREATION_WAIT_S, CREATION_POLL_S = 2.0, 0.02
 # Opens that the kernel was told to start again are remembered for so long, and so many of them.
@@ -92,6 +92,8 @@ class Files:
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
         self.cached_reads = CachedReads()
         self.locks = Locks()
+        self.lockers: set[int] = set()  # the handles that have asked for a lock
+        self._locked_empty: set[Node] = set()  # open files that were incomplete when their lock was granted
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
         """Return a new handle. It has the version that the master has now, or for a reader within `open_timeout`."""
@@ -103,10 +105,10 @@ class Files:
             )
             if is_here:
                 self._require_own(node, writes=writes)
-            elif flags & os.O_APPEND and writes and not flags & os.O_TRUNC:
-                await self._check_appendable(node, pid, reads=not flags & os.O_WRONLY)
             elif writes:
-                await self._check_writable(node, replaces=bool(flags & os.O_TRUNC), reads=not flags & os.O_WRONLY)
+                await self._check_open(node, flags, pid)
+            elif not node.attributes.is_complete and await self._is_incomplete(node):
+                await tree.fs.check_access(tree.nodes.path(node), "r--")
             else:
                 file = (
                     tree.status_to_open(node)
@@ -121,29 +123,56 @@ class Files:
                 self._readers[handle_id] = monotonic(), node.read_bytes
                 self._page_cache.held_bytes += len(reading.content)
             if draft is not None and flags & os.O_TRUNC:
-                try:
-                    await draft.truncate(0)
-                except BaseException:
-                    await self._release(handle_id)
-                    raise
+                await self.begin(handle_id, flags)
             return handle_id
 
-    def open_created(self, node: Node, writer: AsyncFileWriter, pid: int) -> int:
+    def open_created(self, node: Node, writer: AsyncFileWriter | None, pid: int) -> int:
         """Return the handle of a file that was just created."""
+        self._restarted.pop((pid, node.parent, node.name), None)
         self._drafts[node] = Draft(self._tree, node, self._budget, writer)
         reading, draft = Reading(self._tree, node), self._join_draft(node)
         return self._add(Handle(node, reading, draft, self._tree.acting, pid, [], set()))
+
+    async def begin(self, handle_id: int, flags: int) -> None:
+        """Finish an open that creates or empties its file, or else drop its handle. The caller is inside the gate.
+
+        A log is stored at once, so that all hosts can append to it. Masters before 0.4 cannot append: there a new one
+        is written like any other file.
+        """
+        node, _, draft, user, *_ = self._handle(handle_id)
+        assert draft is not None
+        try:
+            if flags & os.O_TRUNC:
+                await draft.truncate(0)
+            if self.is_log(node, flags) and (user.fs.context.master.keeps_permissions or not draft.state.is_new):
+                await draft.commit()
+        except BaseException:
+            await self._release(handle_id)
+            raise
+
+    def is_log(self, node: Node, flags: int = 0) -> bool:
+        """Return whether the flags of a descriptor, or the option `logs`, make a file a log."""
+        nodes, patterns = self._tree.nodes, self._tree.options.logs
+        if flags & os.O_APPEND or not patterns or node.last_parent is None:
+            return bool(flags & os.O_APPEND)
+        folder = (nodes.prefix_of(node.last_parent) or "").removeprefix(nodes.prefix_of(nodes.root) or "")
+        return logs.matches(patterns.split(":"), folder + node.name)
+
+    def resume_logs(self) -> None:
+        """Go on storing the tails of the mount's last process."""
+        for draft in self._drafts.values():
+            draft.resume()
 
     def restore(self, handle_id: int, node: Node, pid: int, *, writes: bool, is_published: bool) -> None:
         """Take over a handle of the mount's last process. Its file is opened again by its first read."""
         draft = self._draft(node) if writes else None
         if draft is not None:
             draft.writers += 1
-            draft.is_published |= is_published
+            draft.state.is_published |= is_published
         reading = Reading(self._tree, node, follows=draft is None)
         self._add(Handle(node, reading, draft, self._tree.acting, pid, [], set()), handle_id)
 
-    async def restore_draft(self, node: Node, kept: Copy, descriptor: int) -> None:
+    async def restore_draft(self, node: Node, kept: Copy | logs.Log, descriptor: int) -> None:
         """Take over a draft of the mount's last process, before its handles. Raises like `Draft.restore`."""
         draft = Draft(self._tree, node, self._budget)
         await draft.restore(kept, descriptor)
@@ -183,6 +212,10 @@ class Files:
             del self._restarted[next(iter(self._restarted))]
         return stale()
 
+    def is_restarted(self, directory: Node | None, name: str, pid: int) -> bool:
+        """Return whether an open is the kernel's second and last attempt."""
+        return monotonic() - self._restarted.get((pid, directory, name), -RESTARTED_S) < RESTARTED_S
+
     def content_at(self, handle_id: int, offset: int, count: int) -> memoryview | None:
         """Return what `read` would, if the file's content has come with its open; else None."""
         handle = self._handles.get(handle_id)
@@ -206,6 +239,8 @@ class Files:
             # Git reads a pack before it closes it. If this reader is killed, another process may still want the file.
             await asyncio.shield(quiet_task(self.sync(node)))
         async with self._tree.gate.using(node):
+            if not node.attributes.is_complete and not await self._require_content(node):
+                return b""
             draft = self._drafts.get(node)
             try:
                 data = None if draft is None else await draft.read(offset, count)
@@ -227,7 +262,9 @@ class Files:
             if not is_mapped and request.pid not in writer_pids:
                 writer_pids[:] = [*writer_pids, request.pid][-WRITERS_MAX:]
             async with self._tree.gate.using(node):
-                await draft.write(write, offset, data, flags, is_mapped=is_mapped)
+                if not node.attributes.is_complete:
+                    await self._require_content(node, CREATION_WAIT_S if flags & os.O_APPEND else 0)
+                await draft.write(write, offset, data, flags, is_mapped=is_mapped, is_log=self.is_log(node))
             if unwritten and not write.is_withdrawn:
                 unwritten -= {start for start in unwritten if offset <= start < offset + len(data)}
         finally:
@@ -239,14 +276,17 @@ class Files:
         if write.has_begun:
             return False
         write.is_withdrawn = True
-        if not flags & os.O_APPEND and handle_id in self._handles:  # a log that lacks a line is still worth keeping
-            self._handles[handle_id].unwritten.add(offset)
+        handle = self._handles.get(handle_id)
+        if handle is not None and not self.is_log(handle.node, flags):  # a log that lacks a line is worth keeping
+            handle.unwritten.add(offset)
         return True
 
     async def truncate(self, node: Node, size_bytes: int) -> None:
         """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""
         if not self._has_writers(node) and not node.is_deleted:
             await self._check_writable(node, replaces=size_bytes == 0)
+        if size_bytes:
+            await self._require_content(node)
         draft = self._join_draft(node)
         try:
             await draft.truncate(size_bytes)
@@ -259,6 +299,7 @@ class Files:
         if draft is None:
             raise Refused(errno.EBADF)
         async with self._tree.gate.using(node):
+            await self._require_content(node)
             if size_bytes > node.attributes.size_bytes:
                 await draft.truncate(size_bytes)
 
@@ -267,16 +308,19 @@ class Files:
         node, _, draft, _, opener_pid, writer_pids, unwritten = self._handle(handle_id)
         if draft is None:
             return
-        is_held: bool | None = False
+        action = AtClose.COMMIT
         if node.is_dirty and not node.is_deleted:
-            question = partial(callers.is_still_written, counts_maps=draft.is_sized_ahead)
+            question = partial(callers.is_still_written, counts_maps=draft.state.is_sized_ahead)
             is_held = await self._ask_proc(question, node, [opener_pid, *writer_pids], pid)
-            if is_held and node.is_dirty:
-                return
-            if unwritten:  # only the release discards: this may be a child's close, while its parent repeats the write
-                raise Refused(errno.EIO, _NOT_REPEATED)
-        async with self._tree.gate.using(node):
-            await (draft.upload() if is_held is None and not draft.only_appends else draft.commit())
+            if node.is_dirty:
+                action = drafts.at_close(
+                    is_still_written=is_held, lacks_a_write=bool(unwritten), only_appends=draft.only_appends
+                )
+        if action is AtClose.FAIL:
+            raise Refused(errno.EIO, _NOT_REPEATED)
+        if action is not AtClose.NOTHING:
+            async with self._tree.gate.using(node):
+                await (draft.upload() if action is AtClose.UPLOAD else draft.commit())
 
     async def sync(self, node: Node) -> None:
         """Commit what any descriptor has written to a file."""
@@ -287,6 +331,51 @@ class Files:
     async def lock(self, handle_id: int, kind: int, *, waits: bool) -> None:
         """Take or drop the lock of flock(2)."""
         await self.locks.set(handle_id, self._handle(handle_id).node, kind, waits=waits)
+
+    async def catch_up(self, handle_id: int) -> None:
+        """Let a handle that has just got a lock see what the last holder has stored. The caller is outside the gate."""
+        node, ends_s = self._handle(handle_id).node, monotonic() + READERS_WAIT_S
+        self.lockers.add(handle_id)
+        while (step := await self._switch_version(node)) is AfterLock.WAIT:
+            if monotonic() > ends_s:
+                raise stale(f'Another program reads an old version of "{node.name}" without a lock. Open it again.')
+            await asyncio.sleep(CREATION_POLL_S)
+        await self._tree.show_growth(node)
+        # Also if the caller is interrupted: the pages are of another version now.
+        if step is AfterLock.SWITCH and not await asyncio.shield(quiet_task(self._tree.drop_pages(node.id, 0))):
+            self._tree.nodes.detach(node)
+            node.attributes.file_id = versions.NO_FILE_ID
+            raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')
+
+    async def _switch_version(self, node: Node) -> AfterLock:
+        tree, draft = self._tree, self._drafts.get(node)
+        if node.is_deleted or node.attributes.kind != stat.S_IFREG:
+            return AfterLock.STAY
+        async with tree.gate.using(node), contextlib.nullcontext() if draft is None else draft.lock:
+            asked_s, status = monotonic(), await tree.status(tree.nodes.last_path(node))
+            latest = None if status is None else Attributes.of(status)
+            if draft is not self._drafts.get(node):
+                return AfterLock.WAIT
+            if latest is None or latest.kind != stat.S_IFREG:
+                latest = node.attributes
+            readers = {key for key, each in self._handles.items() if each.node is node and each.draft is None}
+            step = versions.after_lock(
+                node.attributes.version,
+                node.attributes.version if node.attributes.is_same_file(latest) else latest.version,
+                has_changes=node.is_dirty and not (draft is not None and draft.state.is_blank),
+                has_other_readers=not readers <= self.lockers,
+            )
+            if step is AfterLock.SWITCH and tree.options.passthrough and node.is_pinned:
+                raise replaced(node.name)
+            if step is AfterLock.SWITCH:
+                if draft is not None:
+                    await draft.start_over()
+                tree.nodes.switch(node, latest, asked_s)
+            elif draft is not None and node.is_dirty and draft.state.is_blank:
+                draft.keep()  # the holder of a new lock file outlives a crash of this process, too
+            if not node.attributes.is_complete:
+                self._locked_empty.add(node)
+            return step
 
     def release_at_once(self, handle_id: int) -> bool:
         """Drop a handle that has nothing to close or to commit; return False if it needs `release`."""
@@ -314,8 +403,8 @@ class Files:
         async with contextlib.nullcontext() if draft is None else draft.lock:
             if node.is_dirty or node.is_deleted:
                 self._require_own(node, writes=True)
-            if draft is not None and node.is_dirty:
-                await draft.merge_attributes()  # first, so that the later change wins
+            if draft is not None:
+                await draft.prepare_attributes()
             yield
 
     @contextlib.asynccontextmanager
@@ -336,7 +425,7 @@ class Files:
         finally:
             await reading.close()
         if draft is not None and any(each.draft is draft and each.opener_pid == pid for each in self._handles.values()):
-            draft.is_published = True
+            draft.state.is_published = True
 
     def changed_below(self, top: Node) -> list[Node]:
         """Return the files at and below a node that have changes which the cluster lacks."""
@@ -345,7 +434,12 @@ class Files:
     async def commit_below(self, top: Node) -> None:
         """Commit the drafts at and below a node that is about to be renamed: their writers know only the old path."""
         for node, draft in list(self._drafts.items()):
-            if node.is_dirty and top in node.upwards():
+            named = (
+                node.last_parent.children.get(node.name, node.last_parent)
+                if draft.only_appends and node.last_parent
+                else node
+            )
+            if node.is_dirty and top in named.upwards():  # an overtaken log has left its name to another node
                 await draft.commit()
 
     @contextlib.asynccontextmanager
@@ -368,7 +462,7 @@ class Files:
             await draft.deleted()
 
     async def close(self, *, is_unused: bool, unmounted_s: float | None) -> None:
-        """End all drafts, since the mount ends. Files that programs still have open are discarded.
+        """End all drafts, since the mount ends. Files that programs still have open are discarded, except logs.
 
         is_unused  no program has one: the kernel drops the last RELEASE if that ends a lazily unmounted folder
         unmounted_s  when the kernel disconnected, if it did: it drops the RELEASE of a file that was closed just before
@@ -377,11 +471,8 @@ class Files:
         self.cached_reads.close()
         half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
-            closed_s = draft.closed_in_doubt_s
-            is_closed = is_unused or (
-                closed_s is not None and unmounted_s is not None and unmounted_s - closed_s < RELEASE_WITHIN_S
-            )
-            if is_closed and node not in half_written:
+            is_closed = (is_unused or draft.state.is_closed_by(unmounted_s)) and node not in half_written
+            if is_closed or draft.only_appends:
                 with contextlib.suppress(AlluxioError, OSError):  # the draft logs it
                     await draft.commit()
             elif node.is_dirty and not node.is_deleted:
@@ -415,34 +506,52 @@ class Files:
     async def _check_writable(self, node: Node, *, replaces: bool, reads: bool = False) -> None:
         """Refuse what the commit would: many programs ignore an error of `close`."""
         tree = self._tree
+        keeps_version = not replaces or not node.attributes.size_bytes
         # Changes of a version that another program has replaced could not be stored.
-        await tree.refresh(node, asks_storage=not replaces and bool(node.attributes.ufs_fingerprint))
+        await tree.refresh(node, asks_storage=keeps_version and bool(node.attributes.ufs_fingerprint))
         path = tree.nodes.path(node)
-        if not node.attributes.is_complete and not node.is_dirty and not replaces:
-            raise Refused(errno.EBUSY, f"{path} is incomplete: another client is writing it, or its writer died.")
         # A new version begins as a copy of the old one, which the master only lets a user open who may read it.
         await self._check_access(path, reads=reads or (not replaces and node.attributes.size_bytes > 0))
 
-    async def _check_appendable(self, node: Node, pid: int, *, reads: bool) -> None:
-        """Like `_check_writable`. But where other clients append, too, the version may have changed in every attempt.
+    async def _check_open(self, node: Node, flags: int, pid: int) -> None:
+        """Like `_check_writable`. But a log or a lock file may have another version in every attempt.
 
-        The kernel's second and last attempt keeps its node then, and the draft appends to the latest version.
+        The kernel's second and last attempt keeps its node then, as if the open had come just before that change. An
+        append goes to the latest version, and so does a lock.
         """
-        tree, key = self._tree, (pid, node.last_parent, node.name)
-        # Threads outside the pid namespace share the id 0.
-        restarted_s = self._restarted.pop(key, None) if pid else self._restarted.get(key)
+        replaces, reads, appends = bool(flags & os.O_TRUNC), not flags & os.O_WRONLY, bool(flags & os.O_APPEND)
+        # Threads outside the pid namespace share the id 0, so for them it is only a guess.
+        is_last = (bool(pid) or appends) and self.is_restarted(node.last_parent, node.name, pid)
+        if pid:
+            self._restarted.pop((pid, node.last_parent, node.name), None)
         try:
-            ends_s = monotonic() + CREATION_WAIT_S
-            while not node.attributes.is_complete and monotonic() < ends_s:
-                await tree.refresh(node)
-                await asyncio.sleep(CREATION_POLL_S)
-            await self._check_writable(node, replaces=False, reads=reads)
-        except Refused as error:
-            if not is_stale(error) or node.is_deleted:
+            await self._check_writable(node, replaces=replaces, reads=reads)
+        except (Refused, NotFound) as error:
+            if not (is_stale(error) or isinstance(error, NotFound)) or node.is_deleted:
                 raise
-            if restarted_s is None or monotonic() - restarted_s > RESTARTED_S:
+            if not is_last or (replaces and node.attributes.size_bytes):
                 raise self.restart_open(node.last_parent, node.name, pid) from None
-            await self._check_access(tree.nodes.last_path(node), reads=reads)
+            with contextlib.suppress(NotFound):
+                await self._check_access(self._tree.nodes.last_path(node), reads=reads)
+        if appends and node.shown_bytes is not None and not is_last:  # only a lookup gives the kernel the new end
+            raise self.restart_open(node.last_parent, node.name, pid)
+
+    async def _is_incomplete(self, node: Node) -> bool:
+        """Return whether another client is still creating a file."""
+        if not node.attributes.is_complete and not node.is_dirty:
+            await self._tree.refresh(node)
+        return not node.attributes.is_complete and not node.is_dirty
+
+    async def _require_content(self, node: Node, wait_s: float = 0) -> bool:
+        """Raise EBUSY for a file that another client is creating; return False if a lock makes it count as empty."""
+        if node in self._locked_empty or node.is_deleted:
+            return node.attributes.is_complete or node.is_dirty
+        ends_s = monotonic() + wait_s
+        while await self._is_incomplete(node):
+            if monotonic() >= ends_s:
+                raise Refused(errno.EBUSY, f'"{node.name}" is incomplete: another client is writing it, or has died.')
+            await asyncio.sleep(CREATION_POLL_S)
+        return True
 
     async def _check_access(self, path: str, *, reads: bool) -> None:
         await self._tree.fs.check_access(path, "rw-" if reads else "-w-")
@@ -478,6 +587,9 @@ class Files:
     def _remove(self, handle_id: int) -> Handle:
         """Take a handle out of the tables, and count what the page cache has done for it."""
         node, reading, _, user, *_ = handle = self._handles.pop(handle_id)
+        self.lockers.discard(handle_id)
+        if node.handles == 1:
+            self._locked_empty.discard(node)
         if handle_id in self._readers:
             opened_s, bytes_before = self._readers.pop(handle_id)
             self._page_cache.held_bytes -= len(reading.content)

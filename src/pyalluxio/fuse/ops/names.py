@@ -22,7 +22,7 @@ from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.protocol import NAME_BYTES_MAX, Request
-from pyalluxio.fuse.kernel.refusals import Refused, stale
+from pyalluxio.fuse.kernel.refusals import Refused, is_stale, stale
 from pyalluxio.fuse.ops.files import Files
 from pyalluxio.fuse.write import changes
 from pyalluxio.obs.log import once
@@ -31,6 +31,7 @@ log = logging.getLogger(__name__)
 
 PROC_WAIT_S = 0.2  # for /proc to say what a thread is doing
 CREATING_S = 1.0  # after a creation, further ones are expected for so long
+CREATIONS_MAX = 8  # for one open, while other clients create and delete that name
 
 
 def existing_name(raw: bytes) -> str:
@@ -104,21 +105,51 @@ class Names:
         self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int = 0
     ) -> tuple[Node, int]:
         """Create and open a file; return its node and handle. The master decides between clients that use O_EXCL."""
-        tree = self._tree
-        async with tree.gate.using(parent):
+        for _ in range(CREATIONS_MAX):
             try:
-                writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777, umask=umask)
+                return await self._create(parent, name, flags, mode, caller, umask)
             except AlreadyExists:
                 if flags & os.O_EXCL:
                     raise
-                # The kernel starts again, and opens the file with its checks.
-                raise self._files.restart_open(parent, name, caller.pid) from None
+            if not self._files.is_restarted(parent, name, caller.pid):
+                break
+            if (opened := await self._open_existing(parent, name, flags, caller)) is not None:
+                return opened
+        # The kernel starts again, and opens the file with its checks.
+        raise self._files.restart_open(parent, name, caller.pid)
+
+    async def _create(
+        self, parent: Node, name: str, flags: int, mode: int, caller: Request, umask: int
+    ) -> tuple[Node, int]:
+        tree = self._tree
+        async with tree.gate.using(parent):
+            writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777, umask=umask)
+            is_stored = writer.status.is_completed  # a log, by the mount's last process
             node = self._added(parent, name, Attributes.of(writer.status))
             node.attributes.is_complete = True
-            handle_id = self._files.open_created(node, writer, caller.pid)
+            handle_id = self._files.open_created(node, None if is_stored else writer, caller.pid)
             if self._is_for_another_user(caller):  # the commit applies it
                 node.attributes.owner, node.attributes.group = self._names_of(caller)
+            await self._files.begin(handle_id, flags & ~os.O_TRUNC)
             return node, handle_id
+
+    async def _open_existing(self, parent: Node, name: str, flags: int, caller: Request) -> tuple[Node, int] | None:
+        """Open the file that another client has created first, if the kernel would have nothing to check."""
+        tree = self._tree
+        async with tree.gate.using(parent):
+            node = await tree.look_up(parent, name)
+        if node is None or node.attributes.kind != stat.S_IFREG:
+            return None
+        shown = tree.stat(node)
+        is_allowed = shown.mode & 0o666 == 0o666 or (shown.uid == caller.uid and shown.mode & 0o600 == 0o600)
+        try:
+            if is_allowed or not tree.options.kernel_checks_permissions:
+                return node, await self._files.open(node, flags, caller.pid)
+        except Refused as error:
+            if not is_stale(error):
+                raise
+        tree.nodes.forget(node.id, 0)
+        return None
 
     async def make_directory(self, parent: Node, name: str, mode: int, caller: Request, umask: int = 0) -> Node:
         """Create a directory."""

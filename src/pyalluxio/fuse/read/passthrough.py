@@ -21,6 +21,7 @@ import ctypes
 import errno
 import fcntl
 import logging
+import os
 from struct import Struct
 
 from pyalluxio.client.file_info import FileInfo
@@ -68,12 +69,16 @@ class Passthrough:
         opened = self._add(handle_id, node)
         async with opened.deciding:
             if opened.backing_id is None:
+                node.is_pinned = True
+                status = status if status and status.length == node.attributes.size_bytes else None
                 opened.backing_id = 0 if status is None else await self._hand_over(opened, status)
+            node.is_pinned = opened.backing_id != 0
             return opened.backing_id
 
     def restore(self, handle_id: int, node: Node, backing_id: int) -> None:
         """Take over a handle of the mount's last process."""
         self._add(handle_id, node).backing_id = backing_id
+        node.is_pinned = backing_id != 0
 
     async def leave(self, handle_id: int) -> None:
         """Drop a handle, and with the last one of its node the backing file."""
@@ -112,7 +117,8 @@ class Passthrough:
             block = sources.files.by_offset.get(0)
             if block is not None and block.length_bytes == status.length and _is_in_memory(block.descriptor):
                 # The usual reads have a damaged block mended.
-                backing_id = self._register(block.descriptor) if await block.is_intact() else 0
+                is_usable = _keeps_length(block.descriptor, status.length) and await block.is_intact()
+                backing_id = self._register(block.descriptor) if is_usable else 0
         finally:
             if not backing_id:
                 await self._close_block(opened)
@@ -132,6 +138,15 @@ class Passthrough:
         if sources is not None:
             self._file_count -= 1
             await sources.close()
+
+
+def _keeps_length(descriptor: int, length: int) -> bool:
+    """Keep the worker from appending to a block's file; return whether that has exactly this length."""
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError:
+        return False
+    return os.fstat(descriptor).st_size == length
 
 
 def _is_in_memory(descriptor: int) -> bool:

@@ -57,6 +57,7 @@ class Reading:
     _file: AsyncFileReader | None = None
     _blocks: CachedBlocks  # of the version with which that reader was opened; it may move on to another
     _blocks_file_id = 0
+    _serves_file_id = 0  # the node's version when the reader was opened, which may have a longer one
     _run_bytes = _run_end = 0  # of the latest small reads in order
     _start: asyncio.Future[bytes | memoryview] | None = None  # until a read reaches its end
 
@@ -178,6 +179,7 @@ class Reading:
             await file.close()
 
     async def _read(self, offset: int, count: int) -> bytes | memoryview:
+        count = max(0, min(count, self._node.attributes.size_bytes - offset))
         async with self._lock:
             file = await self._opened()
         status = file.version
@@ -188,7 +190,7 @@ class Reading:
                 raise
             raise OutOfRange(status.path) from None  # another read has found it replaced, and has closed it
         # A reader that has returned nothing yet moves on to a new version by itself.
-        if file.version is not status and not Attributes.of(status).is_same_file(Attributes.of(file.version)):
+        if file.version is not status and not _has_bytes(Attributes.of(status), file.version):
             await self._close_file()
             raise OutOfRange(status.path)
         self._node.was_read = True
@@ -205,17 +207,18 @@ class Reading:
         await self._use_permit()
         node, file = self._node, self._file
         path = self._tree.nodes.find_path(node)
-        is_of_node = file is not None and file.version.file_id == node.attributes.file_id
+        is_of_node = file is not None and node.attributes.file_id in (file.version.file_id, self._serves_file_id)
         if file is not None and is_of_node and path in (None, file.version.path, self._left_path):
             return file
         await self._close_file()
         if path is None:
             raise OutOfRange(node.name)
         file = await self._tree.fs.open_file(path)
-        if not node.attributes.is_same_file(Attributes.of(file.version)):
+        if not _has_bytes(node.attributes, file.version):
             await file.close()
             raise OutOfRange(path)
         self._adopt(file)
+        self._serves_file_id = node.attributes.file_id
         return file
 
     async def _find(self, find_count: int) -> bool:
@@ -244,3 +247,9 @@ class Reading:
 
     def _replaced(self) -> Refused:
         return stale(f'"{self._node.name}" was replaced, renamed or deleted while it was open. Open it again.')
+
+
+def _has_bytes(facts: Attributes, status: FileInfo) -> bool:
+    """Return whether a status is that of a version, or of one that appends have made from it."""
+    now = Attributes.of(status)
+    return facts.is_same_file(now) or facts.is_continued_by(now)

@@ -6,6 +6,7 @@ Rule 2: the reply to a change is in the same record. The next process sends the 
 Rule 3: a restored node is still one version of a file. Its reader opens the path again, and compares the versions.
 Rule 4: a draft continues only if the supervisor has a copy of it (`copies`). Any other file with changes that the
         cluster lacks is lost: its node is detached, and every write, fsync and close of a writer fails.
+Rule 5: a log continues. Its tail is always kept, and an append that has no reply yet has added nothing to it.
 
 A change of the records needs a new `shared_memory.FORMAT`, unless it adds a field with a default at the end.
 """
@@ -37,7 +38,8 @@ from pyalluxio.fuse.ops.listing import Listing, Listings
 from pyalluxio.fuse.ops.locks import Held
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery import repeated
-from pyalluxio.fuse.write.draft import NO_FILE_ID
+from pyalluxio.fuse.rules.logs import Log
+from pyalluxio.fuse.rules.versions import NO_FILE_ID
 
 log = logging.getLogger(__name__)
 
@@ -67,6 +69,8 @@ class _Node(Struct, array_like=True, gc=False):
     is_unstored: bool
     attributes: Attributes
     copy: Copy | None
+    log: Log | None = None
+    has_path: bool = False  # also if lookups lead to another node
 
 
 class _File(Struct, array_like=True, gc=False):
@@ -127,11 +131,13 @@ class Continuation:
         """Return what answers a request: its usual handler, unless a restart concerns it."""
         if self._lost and request.node_id in self._lost and request.op in _NEEDING_CHANGES:
             return partial(self._refuse_lost, usual)
+        if request.op == Op.WRITE and self._is_append(request):
+            self._memory.keep_body(request)
         if request.op in repeated.CREATING:
             usual = partial(repeated.create_once, self._memory.secret, usual)
         if self._repeated and request.id in self._repeated:
             self._repeated.remove(request.id)
-            return repeated.handler(self._tree, request, usual)
+            return usual if self._is_append(request) else repeated.handler(self._tree, request, usual)
         return usual
 
     def unkeepable_paths(self) -> list[str]:
@@ -188,7 +194,7 @@ class Continuation:
             record.files.append(self._open_files[handle_id])
         elif number:
             file = self._open_files.get(handle_id) if op in _WRITING or op == Op.READ else None
-            if file is not None and file.writes:
+            if file is not None and file.writes and not self._is_append(request):
                 file.has_failed = True
                 record.files.append(file)
         elif op in (Op.OPEN, Op.CREATE):
@@ -216,9 +222,19 @@ class Continuation:
         self._nodes.unsaved.clear()
 
     def _saved(self, node: Node) -> _Node:
-        place = 0 if node.last_parent is None else node.last_parent.id, node.parent is not None, node.name
+        is_attached = node.parent is not None and node.parent.children.get(node.name) is node
+        place = 0 if node.last_parent is None else node.last_parent.id, is_attached, node.name
         is_unstored, kept = node.is_dirty or node.id in self._lost, self._tree.copies.kept.get(node.id)
-        return _Node(node.id, *place, node.inode, node.lookups, node.is_deleted, is_unstored, node.attributes, kept)
+        copy, tail = (None, kept) if isinstance(kept, Log) else (kept, None)
+        facts = node.inode, node.lookups, node.is_deleted, is_unstored, node.attributes
+        return _Node(node.id, *place, *facts, copy, tail, node.parent is not None)
+
+    def _is_append(self, request: Request) -> bool:
+        """Return whether a request is a write to a log."""
+        if request.op != Op.WRITE or len(request.body) < protocol.WRITE_IN.size or request.node_id not in self._nodes:
+            return False
+        *_, kind, flags = protocol.WRITE_IN.unpack_from(request.body)
+        return not kind & protocol.WRITE_MAPPED and self._files.is_log(self._nodes[request.node_id], flags)
 
     # --- restoring --------------------------------------------------------------------------------------------------
 
@@ -238,18 +254,23 @@ class Continuation:
         users = await self._users({file.user for file in files} | {each.user for each in directories})
         files = [file for file in files if file.node_id in self._nodes]
         writers = {file.node_id: users.get(file.user) for file in files if file.writes}
-        lost = {request.node_id for request in taken if request.op in _WRITING and request.node_id in self._nodes}
+        writes_under_way = (request for request in taken if request.op in _WRITING and not self._is_append(request))
+        lost = {request.node_id for request in writes_under_way if request.node_id in self._nodes}
         lost |= {file.node_id for file in files if file.has_failed}
+        lost -= {saved.id for saved in nodes if saved.log and saved.log.length}
         openers = {file.node_id: users.get(file.user) for file in files} | writers
         drafts = [
-            self._restore_draft(saved, saved.copy, copies[saved.copy.number], user)
+            self._restore_draft(saved, copy, copies[copy.number], user)
             for saved in nodes
-            if saved.copy and saved.copy.number in copies and saved.id not in lost and (user := openers.get(saved.id))
+            if (copy := saved.copy or saved.log)
+            and copy.number in copies
+            and saved.id not in lost
+            and (user := openers.get(saved.id))
         ]
         await asyncio.gather(*drafts)
         kept = self._tree.copies.kept
         lost |= {saved.id for saved in nodes if saved.is_unstored} - kept.keys()
-        lost |= {node_id for node_id in writers if self._nodes[node_id].parent is None} - kept.keys()
+        lost |= {node_id for node_id in writers if self._has_no_content(self._nodes[node_id])} - kept.keys()
         clean_ups = [self._lose(self._nodes[node_id], writers.get(node_id) or self._tree.own) for node_id in lost]
         if begun := [task for task in clean_ups if task is not None]:
             for task in (await asyncio.wait(begun, timeout=CLEAN_UP_TIMEOUT_S))[1]:
@@ -274,9 +295,15 @@ class Continuation:
         self._tree.copies.save = lambda: self._log(_Record())
         for number in copies.keys() - {copy.number for copy in kept.values()}:
             self._tree.copies.send(number, None)
+        self._files.resume_logs()
         return reply
 
-    async def _restore_draft(self, saved: _Node, kept: Copy, descriptor: int, user: ClusterUser) -> None:
+    def _has_no_content(self, node: Node) -> bool:
+        """Return whether a clean node cannot be written on. One that was only replaced can append, or get a lock."""
+        is_discarded = node.attributes.file_id == NO_FILE_ID and not node.attributes.origin_id
+        return node.is_deleted or is_discarded
+
+    async def _restore_draft(self, saved: _Node, kept: Copy | Log, descriptor: int, user: ClusterUser) -> None:
         node = self._nodes[saved.id]
         node.is_dirty = saved.is_unstored
         try:
@@ -314,6 +341,8 @@ class Continuation:
                 nodes[saved.id].last_parent = nodes[saved.last_parent_id]
                 if saved.is_attached:
                     nodes.move(nodes[saved.id], nodes[saved.last_parent_id], saved.name)
+                elif saved.has_path:
+                    nodes[saved.id].parent = nodes[saved.last_parent_id]
 
     async def _users(self, names: set[str]) -> dict[str, ClusterUser]:
         """Return the users who have something open. The handles of one who cannot log in any more become invalid."""
@@ -331,11 +360,12 @@ class Continuation:
         path, file_id = self._nodes.find_path(node), node.attributes.file_id
         self._lost.add(node.id)
         self._nodes.detach(node)
-        node.attributes.file_id = NO_FILE_ID
+        node.attributes.file_id, node.attributes.origin_id = NO_FILE_ID, 0
         if path is None:
             return None
         log.error("The changes of %s are discarded: the mount's process ended before they were stored.", path)
-        return asyncio.create_task(_delete_incomplete(writer, path, file_id))
+        is_own = node.attributes.is_complete  # else another client is creating it
+        return asyncio.create_task(_delete_incomplete(writer, path, file_id)) if is_own else None
 
     async def _refuse_lost(self, usual: Handler, request: Request) -> bytes:
         file = self._open_files.get(_first_number(request.body))

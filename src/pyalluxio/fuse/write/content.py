@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import zlib
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING
 
@@ -171,11 +170,3 @@ async def chunks(content: Local, start: int, end: int) -> AsyncIterator[bytes | 
         count = min(CHUNK_BYTES, end - offset)
         view = content.view(offset, count) if isinstance(content, Staged) else None
         yield view or (await content.read(offset, count)).ljust(count, b"\0")
-
-
-async def checksum(content: Local, length: int) -> int:
-    """Return the CRC-32 of the first bytes."""
-    value = 0
-    async for chunk in chunks(content, 0, length):
-        value = zlib.crc32(chunk, value)
-    return value

@@ -1,18 +1,10 @@
-"""A file that is being changed through the mount. The cluster's files are immutable, so each commit is a new version.
+"""A file that is being changed through the mount: moves its bytes as `rules/drafts.py` decides.
 
-Rule 1: the old version stays until `commit` has completed the new one.
-Rule 2: a small file is in memory, and a larger one is staged on the local disk; both can be changed anywhere. While a
-        staged file is written from its start to its end, it is streamed to the workers as well. If staging has no room
-        for it, only the stream goes on, and the file can only grow.
-Rule 3: a change that fails discards everything since the last commit, and all later calls fail with its errno. A file
-        with a part missing is never stored. So after a refused write, later changes are refused, too, even if there was
-        nothing to discard.
-Rule 4: a draft can be changed after a commit. It then starts from a copy of what was committed.
-Rule 5: changes to a copy are refused if the path no longer has the original: they would undo another client's work.
-        The master checks that in the step that replaces the file. For the same reason, a new version gets the
-        attributes that another client has set meanwhile.
-Rule 6: appends undo nothing. If the path has another version by now, which begins with the original, they go to the end
-        of that. The node is not that version, so it is detached, and its draft holds only the bytes to append.
+A small file is in memory, and a larger one is staged on the local disk; both can be changed anywhere. While a staged
+file is written from its start to its end, it is streamed to the workers as well. If staging has no room, only the
+stream goes on, and the file can only grow. A new version gets the attributes that another client has set meanwhile.
+
+Appends to a stored file go to an `Appender` instead. A draft never has both: any other change stores the tail first.
 """
 
 from __future__ import annotations
@@ -22,14 +14,14 @@ import contextlib
 import copy
 import errno
 import logging
+import math
 import os
-import random
-import stat
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from pyalluxio.client.file_info import FileInfo
+from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidFileSize, NotFound, Unimplemented
@@ -38,9 +30,13 @@ from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
-from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_stale, stale
+from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
+from pyalluxio.fuse.rules import drafts, logs
+from pyalluxio.fuse.rules.drafts import AtRestart, DraftState
+from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
 from pyalluxio.fuse.write import changes, replace_lock
+from pyalluxio.fuse.write.appender import Appender
 from pyalluxio.fuse.write.content import (
     CHUNK_BYTES,
     FILE_BYTES_MAX,
@@ -50,32 +46,20 @@ from pyalluxio.fuse.write.content import (
     InMemory,
     Local,
     Streamed,
-    checksum,
     chunks,
     taken_over,
 )
 from pyalluxio.fuse.write.staging import NoRoom, Staged
+from pyalluxio.fuse.write.tail import Tail
 from pyalluxio.obs.log import once
 
 log = logging.getLogger(__name__)
 
-# The cluster has no sparse files, so every zero is stored.
-GAP_BYTES_MAX = 64 << 30
-NO_FILE_ID = -1
-# An append is repeated for so long while other clients get ahead of it, with random pauses up to the second number.
-APPEND_TIMEOUT_S, APPEND_PAUSE_S = 60.0, 0.03
 UPLOADS_MAX = 2
 _WITHOUT_CONDITIONS = (
     "The masters cannot replace a file conditionally, so this mount takes a lock, which only mounts of this version "
     "respect. Conditions need pyalluxio masters with feature level 3; `alluxio quorum info` shows theirs."
 )
-
-
-class _Original(NamedTuple):
-    """The bytes that a file must begin with. They have no checksum if they were replaced before they were read."""
-
-    length: int
-    checksum: int | None
 
 
 class Write:
@@ -103,43 +87,37 @@ class Draft:
         self._budget = budget
         self._created = created
         self._content: Content | None = None  # None: that of the cluster's version
-        self._is_new = created is not None  # no version of it was stored yet
+        self._appender: Appender | None = None
         self._unchanged = copy.copy(node.attributes)  # of the stored version, as last seen
-        self._has_committed = False
         self._gives_mode = True  # the next version is created with a mode of its own
-        self._is_copy = False
         self._needs_lock = False  # the masters cannot check that the path still has the original
-        self._failure: int | None = None
-        self._refusal: int | None = None  # the errno of a write that failed while nothing was changed
-        self._appended_from: int | None = None  # where the changes begin, if all are appends to a stored version
-        self._original: _Original | None = None  # set once the content is only the appended bytes; see rule 6
         self._uploaded: Streamed | None = None  # the first bytes of local content, which the workers have
-        self._is_sequential = True  # each write has continued the one before
         self._no_room = NoRoom(errno.EOPNOTSUPP)  # why the content is not staged, if it is streamed
+        self._timer: asyncio.TimerHandle | asyncio.Future[None] | None = None  # stores a log that stays open
+        self._is_timer_storing = False
+        self.state = DraftState(is_new=created is not None, is_blank=created is not None)
         self.user = tree.acting
         self.lock = asyncio.Lock()
         self.writers = 0
-        self.is_sized_ahead = False  # it was extended without bytes, as for a memory map, and no map has written yet
-        self.is_published = False  # its writer has linked it, and would expect further changes in that copy
-        self.closed_in_doubt_s: float | None = None  # the time of a close that may be the last, if no change followed
         if created is not None:
             self._content, node.is_dirty = InMemory(budget), True
 
     @property
     def is_new_stream(self) -> bool:
         """Whether a commit would make it readable, and would replace no older version."""
-        return self._is_new and isinstance(self._content, Streamed) and not self._node.is_deleted
+        return self.state.is_new and isinstance(self._content, Streamed) and not self._node.is_deleted
 
     @property
     def only_appends(self) -> bool:
         """Whether a commit would keep all stored bytes, and only add to them."""
-        return self._appended_from is not None and not isinstance(self._content, Streamed)
+        return self._appender is not None and self._appender.log.length > 0
 
     async def read(self, offset: int, count: int) -> bytes | None:
         """Return bytes of the draft; None if the cluster has them."""
         async with self.lock:
-            self._check()
-            self._check_is_whole()
+            self.state.check()
+            if self._appender is not None and self.only_appends:
+                return await self._appender.read(offset, count)
             content = self._content
             if isinstance(content, Streamed):
                 if self._node.is_deleted:
@@ -151,34 +129,39 @@ class Draft:
             return (await content.read(offset, count)).ljust(count, b"\0")
 
     async def write(
-        self, call: Write, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False
+        self,
+        call: Write,
+        offset: int,
+        data: bytes | memoryview,
+        flags: int,
+        *,
+        is_mapped: bool = False,
+        is_log: bool = False,
     ) -> None:
         """Write all of `data` for a descriptor with these flags, or nothing if the call is withdrawn in time.
 
-        The kernel keeps what was written to a memory map, even if this fails.
+        is_mapped  the kernel keeps what was written to a memory map, even if this fails
+        is_log     the option `logs` names the file, so a write at its end is an append
         """
-        node = self._node
-        is_append = bool(flags & os.O_APPEND) and not is_mapped
+        node, appender = self._node, self._appender
+        is_at_end = is_log and offset in (node.attributes.size_bytes, appender and appender.log.next_offset)
+        is_append = not is_mapped and (bool(flags & os.O_APPEND) or is_at_end)
+        if is_append and self._is_timer_storing and appender is not None and appender.fits_in_memory(len(data)):
+            self._add(appender, call, offset, data)  # a program that logs does not wait for the cluster
+            return
 
         async def write() -> None:
             if call.is_withdrawn:
                 return
-            self._tree.copies.drop(node)
-            size, was_dirty = node.attributes.size_bytes, node.is_dirty
+            is_stored = not node.is_dirty and not node.is_deleted and node.attributes.is_complete
+            if is_append and (is_stored or self.only_appends):
+                await self._append(call, offset, data)
+                return
+            await self._end_appends()
             node.is_dirty |= is_mapped
-            if not is_append or (offset != size and self._original is None):
-                self._appended_from = None
-            elif not was_dirty:
-                self._appended_from = size
-            if self._original is None or not is_append:
-                try:
-                    await self._write(call, offset, data, flags, is_mapped=is_mapped)
-                    return
-                except (AlluxioError, OSError) as error:
-                    if not await self._keep_only_appended(error):
-                        raise
-            if call.begin():
-                await self._write_appended(data)
+            await self._write(call, offset, data, flags, is_mapped=is_mapped)
+            if is_append and not node.is_deleted and not self.state.is_new:
+                self._set_timer(time.monotonic() + logs.DELAY_S)
 
         # A log that lacks a refused line is still worth continuing.
         await self._change(write, leaves_gap=not is_append)
@@ -187,24 +170,25 @@ class Draft:
         """Shorten the file, or extend it with zeros."""
 
         async def truncate() -> None:
-            self._check_may_change()
-            self._tree.copies.drop(self._node)
+            self.state.check_unpublished()
+            await self._end_appends()
+            old_bytes, was_dirty = self._node.attributes.size_bytes, self._node.is_dirty
+            if self._node.attributes.file_id == NO_FILE_ID:
+                raise self._replaced()
             if size_bytes == 0:
                 former = self._content
                 file_id = former.file_id if isinstance(former, Streamed) and self.is_new_stream else None
                 await self._replace_content(InMemory(self._budget))
-                self._is_copy, self._refusal, self._is_sequential = False, None, True
                 if file_id is not None:
                     await self._create_again(file_id)
-            elif size_bytes == self._node.attributes.size_bytes:
+            elif size_bytes == old_bytes:
                 return
             else:
                 content = await self._content_for(size_bytes, 0)
                 if size_bytes < content.length and not isinstance(content, Streamed):
                     await content.cut(size_bytes)
             await self._cancel_upload(size_bytes)
-            self._appended_from = None
-            self.is_sized_ahead = size_bytes > self._node.attributes.size_bytes
+            self.state.note_truncation(old_bytes, size_bytes, was_dirty=was_dirty)
             self._changed(size_bytes)
 
         await self._change(truncate)
@@ -221,36 +205,36 @@ class Draft:
     async def upload(self) -> None:
         """Send the changes to the workers, where readers do not see them before `commit`. Raises like that."""
         await self._change(self._send_ahead)
-        self.closed_in_doubt_s = time.monotonic()
+        self.state.closed_in_doubt_s = time.monotonic()
         if self._node.is_dirty:  # no later call could report its loss
             self.keep()
 
     async def commit(self) -> None:
         """Store the changes as a complete file. Raises the error that discarded them, if one did."""
+        await self._change(self._store_changes)
 
-        async def commit() -> None:
-            if not self._node.is_dirty or self._node.is_deleted:
-                return
-            if self._appended_from is not None:  # the next process could not tell whether they were appended
-                self._tree.copies.drop(self._node)
-            if self._original is None:
-                try:
-                    await self._commit()
-                    self._tree.copies.drop(self._node)
-                    return
-                except (AlluxioError, OSError) as error:
-                    if not await self._keep_only_appended(error):
-                        raise
-            await self._commit_appended()
+    async def prepare_attributes(self) -> None:
+        """Get ready for a change of the attributes, which has to win over earlier ones. Needs the lock."""
+        if self._appender is not None and self.only_appends:
+            with acting_as(self.user):
+                await self._appender.store(self._appender.log.length, self._rewrite)
+        elif self._node.is_dirty:
+            await self.merge_attributes()
 
-        await self._change(commit)
+    async def start_over(self) -> None:
+        """Forget the version that a clean or blank draft began with. Needs the lock."""
+        self._node.is_dirty = False
+        await self._discard()
+        self.state = DraftState(is_published=self.state.is_published, failure=self.state.failure)
 
     async def merge_attributes(self) -> bool:
         """Take over what other clients have set on the stored version; return whether it is there. Needs the lock."""
         node = self._node
         path = self._tree.nodes.find_path(node)
-        found = None if self._is_new or path is None else await self._tree.status(path)
+        found = None if self.state.is_new or path is None else await self._tree.status(path)
         if found is None or found.file_id != node.attributes.file_id:
+            return False
+        if found.is_completed and found.length and not self._unchanged.is_complete:  # its creator has filled it
             return False
         before, self._unchanged = self._unchanged, Attributes.of(found)
         node.attributes.merge(before, self._unchanged)
@@ -259,9 +243,10 @@ class Draft:
     async def keep_here(self) -> None:
         """Fetch the content of a file that is about to be deleted, if there is room for it."""
         async with self.lock:
-            if self._content is None and self._failure is None:
+            if self._content is None and self.state.failure is None:
                 try:
                     with acting_as(self.user):
+                        await self._end_appends()
                         await self._load(0)
                 except (AlluxioError, OSError) as error:
                     log.warning('"%s" is deleted while open, and cannot be read any more: %s', self._node.name, error)
@@ -270,6 +255,9 @@ class Draft:
     async def deleted(self) -> None:
         """Stop writing to the cluster, where the file no longer exists."""
         async with self.lock:
+            if self.only_appends:  # `keep_here` has failed
+                self.state.note_error(errno.ESTALE, is_dirty=True, leaves_gap=True)
+                await self._discard()
             await self._cancel_writers()
             if isinstance(self._content, Streamed):
                 await self._content.discard()
@@ -284,23 +272,27 @@ class Draft:
     @property
     def needs_copy(self) -> bool:
         """Whether it has content that the cluster does not have at its path."""
-        return self._failure is None and (self._node.is_dirty or self._node.parent is None)
+        return self.state.failure is None and (self._node.is_dirty or self._node.parent is None)
 
     @property
     def can_be_kept(self) -> bool:
         """Whether the whole content is on this host."""
+        if self._appender is not None:
+            return self._appender.is_kept
         has_name = self._node.parent is not None or self._node.is_deleted
-        return isinstance(self._content, Local) and self._original is None and has_name
+        return isinstance(self._content, Local) and has_name and not self._is_timer_storing
 
     def keep(self) -> bool:
         """Let the content outlive this process, until its next change; return whether it will. None may be running."""
-        if not self.can_be_kept:
-            return False
+        if self._appender is not None or not self.can_be_kept:
+            return self.can_be_kept
         content, created = self._content, self._created
         assert isinstance(content, Local)
         upload_id = self._uploaded.file_id if self._uploaded else created.status.file_id if created else None
-        facts = self._is_new, self._is_copy, self._appended_from, self.is_sized_ahead, bool(self.closed_in_doubt_s)
-        return self._tree.copies.keep(self._node, Copy(content.length, upload_id, *facts), content.as_file)
+        state = self.state
+        facts = state.is_new, state.is_copy, None, state.is_sized_ahead, bool(state.closed_in_doubt_s)
+        kept = Copy(content.length, upload_id, *facts, is_blank=state.is_blank)
+        return self._tree.copies.keep(self._node, kept, content.as_file)
 
     async def keep_unstored(self) -> None:
         """Keep changes whose loss no call could report any more, such as those of a memory map after its munmap."""
@@ -308,23 +300,46 @@ class Draft:
             if self._node.is_dirty and not self._node.is_deleted:
                 self.keep()
 
-    async def restore(self, kept: Copy, descriptor: int) -> None:
-        """Continue with what `keep` has left. Raises ESTALE if the path has another file by now."""
+    async def restore(self, kept: Copy | logs.Log, descriptor: int) -> None:
+        """Continue with what the last process has kept. Raises ESTALE if the path has another file by now."""
+        tree, node, budget = self._tree, self._node, self._budget
+        if isinstance(kept, logs.Log):
+            self._appender = Appender(tree, node, budget, kept, Tail.taken_over(budget, descriptor, kept.length))
+            tree.copies.kept[node.id] = kept
+            if kept.due_s is None:
+                kept.note_interruption(time.monotonic())
+        elif kept.appended_from is not None and node.is_dirty and not node.is_deleted:
+            self._appender = Appender.begin(tree, node, budget)
+            await self._appender.take_over(descriptor, kept.appended_from, kept.length)
+        else:
+            await self._restore_content(kept, descriptor)
+
+    def resume(self) -> None:
+        """Set the timer of a log, once the mount's state is restored and can be saved again."""
+        if self._appender is not None and self._appender.is_cheap and self._appender.log.due_s is not None:
+            self._set_timer(self._appender.log.due_s)
+
+    async def _restore_content(self, kept: Copy, descriptor: int) -> None:
         tree, node = self._tree, self._node
-        self._is_new, self._is_copy, self._appended_from = kept.is_new, kept.is_copy, kept.appended_from
-        self.is_sized_ahead, self._is_sequential = kept.is_sized_ahead, False
-        self.closed_in_doubt_s = time.monotonic() if kept.is_closed_in_doubt else None
-        if node.is_dirty and not node.is_deleted and kept.appended_from is None:
-            status = await tree.status(tree.nodes.path(node))
-            if status is None or status.file_id not in (node.attributes.file_id, kept.upload_id):
+        state = self.state = DraftState(kept.is_new, kept.is_blank, kept.is_copy, is_sequential=False)
+        state.is_sized_ahead = kept.is_sized_ahead
+        state.closed_in_doubt_s = time.monotonic() if kept.is_closed_in_doubt else None
+        if node.is_dirty and not node.is_deleted:
+            path = tree.nodes.path(node)
+            status = await tree.status(path)
+            stored = status and Attributes.of(status)
+            step = state.at_restart(node.attributes.file_id, kept.upload_id, stored and stored.version)
+            if step is AtRestart.GIVE_UP:
                 raise self._replaced()
-            self._unchanged = Attributes.of(status)
-            if status.is_completed and (kept.is_new or status.file_id == kept.upload_id):
-                # Its commit has got that far. Another one sets the attributes, and replaces no other client's version.
-                node.attributes.file_id, self._is_new, self._is_copy = status.file_id, False, True
-            elif kept.is_new:  # its writer has ended with the process
-                await tree.fs.delete(status.path, file_id=status.file_id)
+            self._unchanged = stored or self._unchanged
+            if step is AtRestart.ADOPT:
+                node.attributes.file_id, state.is_new, state.is_copy = self._unchanged.file_id, False, True
+            elif step is AtRestart.YIELD:
+                state.is_new = False
+            elif step is AtRestart.CREATE_AGAIN:
+                await tree.fs.delete(path, file_id=self._unchanged.file_id)
                 await self._create_again(None)
+        node.is_pinned = True
         self._content = await taken_over(self._budget, descriptor, kept.length)
         tree.copies.kept[node.id] = kept
         self.keep()
@@ -334,41 +349,25 @@ class Draft:
     async def _change(self, change: Callable[[], Awaitable[None]], *, leaves_gap: bool = False) -> None:
         """Run a change. `leaves_gap`: if it fails, later changes would make a file with a part missing."""
         async with self.lock:
-            self._check()
+            self.state.check()
             if not self._node.is_dirty:
                 self._unchanged = copy.copy(self._node.attributes)
             try:
                 with acting_as(self.user):
                     await change()
             except Exception as error:
-                if not self._node.is_dirty:
-                    self._refusal = errno_of(error) if leaves_gap else self._refusal
+                self.state.note_error(errno_of(error), is_dirty=self._node.is_dirty, leaves_gap=leaves_gap)
+                if self.state.failure is None:
                     raise
-                # The file exists for the program, so "no such file" would mislead it.
-                self._failure = errno.ESTALE if isinstance(error, NotFound) else errno_of(error)
                 name = self._tree.nodes.find_path(self._node) or self._node.name
                 log.error("The changes of %s are discarded: %s", name, error)
                 await self._discard()
                 if isinstance(error, AlluxioError | OSError):
-                    raise Refused(self._failure) from error
+                    raise Refused(self.state.failure) from error
                 raise
 
-    def _check(self) -> None:
-        if self._failure is not None:
-            raise Refused(self._failure)
-
-    def _check_is_whole(self) -> None:
-        if self._original is not None:
-            raise self._replaced()
-
-    def _check_may_change(self) -> None:
-        self._check_is_whole()
-        if self.is_published:
-            raise Refused(errno.EPERM, "A link is a copy, and would lack this change. Finish the file, then link it.")
-
     def _replaced(self) -> Refused:
-        name = self._node.name
-        return stale(f'"{name}" was replaced, renamed or deleted by another client while it was open. Open it again.')
+        return replaced(self._node.name)
 
     def _needs_staging(self, problem: str, number: int | None = None) -> Refused:
         """Return the error for what only a staged file can do, with the reason why this one is not staged."""
@@ -377,20 +376,23 @@ class Draft:
     async def _write(
         self, call: Write, offset: int, data: bytes | memoryview, flags: int, *, is_mapped: bool = False
     ) -> None:
-        self._check_may_change()
+        self.state.check_unpublished()
         if await self._is_stored_already(offset, data):
             return
         size, former = self._node.attributes.size_bytes, self._content
-        reads = flags & os.O_ACCMODE == os.O_RDWR
-        # Programs give a file its size by writing its last byte, and then map it, for which they need to read it.
-        sets_size = offset > size and reads
-        will_be_mapped = is_mapped or (sets_size and not isinstance(former, Staged))
-        is_temporary = reads and self._node.is_deleted
-        needs_copy = is_temporary or (will_be_mapped and not self._budget.staging.is_off)
-        self._is_sequential &= former is not None and offset == former.length and not needs_copy
+        plan = drafts.plan_write(
+            offset,
+            size,
+            flags,
+            is_mapped=is_mapped,
+            is_deleted=self._node.is_deleted,
+            is_staged=isinstance(former, Staged),
+            can_stage=not self._budget.staging.is_off,
+        )
+        self.state.is_sequential &= former is not None and offset == former.length and not plan.needs_copy
         await self._cancel_upload(offset)
-        content = await self._content_for(offset, offset + len(data), needs_copy=needs_copy)
-        if isinstance(content, Streamed) and is_temporary:
+        content = await self._content_for(offset, offset + len(data), needs_copy=plan.needs_copy)
+        if isinstance(content, Streamed) and plan.is_temporary:
             raise self._needs_staging("The bytes of a deleted file would be lost.")
         if isinstance(content, Streamed):
             await content.make_room(offset, len(data))
@@ -398,11 +400,12 @@ class Draft:
             if content is not former and content.length == offset < size:
                 raise Refused(errno.EIO, "A signal has interrupted a write that had begun to replace bytes.")
             if content.length > size:  # the zeros before the offset have been sent
+                self.state.note_write(plan, is_mapped=is_mapped)
                 self._changed(content.length)
             return
         self._node.is_dirty = True  # also if only a part is written
         await content.write(offset, data)
-        self.is_sized_ahead = (self.is_sized_ahead or sets_size) and not is_mapped
+        self.state.note_write(plan, is_mapped=is_mapped)
         self._changed(max(size, offset + len(data)))
 
     async def _is_stored_already(self, offset: int, data: bytes | memoryview) -> bool:
@@ -426,7 +429,8 @@ class Draft:
         if MTIME in facts.xattr:
             facts.xattr = {name: value for name, value in facts.xattr.items() if name != MTIME}
         self._node.is_dirty = True
-        self.closed_in_doubt_s = None
+        if self._appender is None:
+            self._node.shown_bytes = None
 
     async def _content_for(self, offset: int, end: int, *, needs_copy: bool = False) -> Content:
         """Return content that can be changed from `offset` on, and can hold `end` bytes.
@@ -434,10 +438,7 @@ class Draft:
         needs_copy  the program will read the file, so it had better fail now than after it has been streamed
         """
         node = self._node
-        if self._refusal is not None:
-            raise Refused(self._refusal)
-        if offset - node.attributes.size_bytes > GAP_BYTES_MAX:
-            raise Refused(errno.EFBIG, f"Byte {offset} is more than {GAP_BYTES_MAX >> 30} GB behind the file's end.")
+        self.state.check_gap(offset, node.attributes.size_bytes)
         if node.parent is None and not node.is_deleted:
             raise self._replaced()
         content = self._content or await self._load(offset, keep_bytes=None if end else offset)
@@ -459,13 +460,13 @@ class Draft:
             if self._budget.allows(content.length, end):
                 return content
             staged = Staged(self._budget.staging)
-            staged.reserve(max(end, content.length), is_spare=self._is_sequential)
+            staged.reserve(max(end, content.length), is_spare=self.state.is_sequential)
             await staged.write(0, await content.read(0, content.length))
             await self._replace_content(staged)
             content = staged
-        content.reserve(end, is_spare=self._is_sequential)
+        content.reserve(end, is_spare=self.state.is_sequential)
         if content.has_gathered_enough:
-            if self._is_sequential and not self._is_copy and not self._node.is_deleted:
+            if self.state.may_stream_along and not self._node.is_deleted:
                 await self._stream_along(content)
             await content.write_out()
         return content
@@ -473,7 +474,7 @@ class Draft:
     async def _stream_along(self, content: Staged) -> None:
         """Send the new bytes to the workers. If one of them fails, the commit sends the staged file instead."""
         try:
-            if self._uploaded is None and (self._is_new or await self._masters_keep_old_version()):
+            if self._uploaded is None and (self.state.is_new or await self._masters_keep_old_version()):
                 self._uploaded = await self._stream()
             if self._uploaded is not None:
                 await self._send_rest(self._uploaded, content, content.length)
@@ -482,7 +483,7 @@ class Draft:
                 raise
             log.info('"%s" will be uploaded again: %s', self._node.name, error)
             await self._cancel_upload(0)
-        self._is_sequential = self._uploaded is not None
+        self.state.is_sequential = self._uploaded is not None
 
     async def _masters_keep_old_version(self) -> bool:
         """Return whether a stream would leave the stored version alone. Masters that know conditions do."""
@@ -508,7 +509,7 @@ class Draft:
     async def _load(self, offset: int, keep_bytes: int | None = None) -> Content:
         """Start from a copy of the cluster's version, or of its first `keep_bytes`, to change it from `offset` on."""
         size = self._node.attributes.size_bytes
-        self._is_copy = True
+        self.state.is_copy = True
         length = size if keep_bytes is None else min(size, keep_bytes)
         content: Content
         if self._budget.allows(0, length):
@@ -518,7 +519,7 @@ class Draft:
             content.reserve(length)
         else:
             self._no_room = no_room
-            if not self._has_committed or offset < size:
+            if not self.state.has_committed or offset < size:
                 raise self._needs_staging(
                     f"Cannot copy a file of {size} bytes: memory takes {FILE_BYTES_MAX >> 20} MB a file, and "
                     f"{MOUNT_BYTES_MAX >> 20} MB for all open files."
@@ -547,88 +548,77 @@ class Draft:
         if old is not None:
             await old.discard()
 
-    # --- appending to the versions of other clients -----------------------------------------------------------------
+    # --- appending ----------------------------------------------------------------------------------------------------
 
-    async def _keep_only_appended(self, error: Exception) -> bool:
-        """Reduce the draft to its appended bytes, if an error allows rule 6; return whether it did."""
-        node, content, start = self._node, self._content, self._appended_from
-        if not is_stale(error) or start is None or isinstance(content, Streamed) or node.is_deleted:
-            return False
-        status = await self._tree.status(self._tree.nodes.last_path(node))
-        if status is None or status.is_directory or (status.is_completed and status.length < start):
-            return False
-        staging = self._budget.staging
-        no_room = staging.refusal(node.attributes.size_bytes - start + FILE_BYTES_MAX)
-        appended = InMemory(self._budget) if no_room else Staged(staging)
-        self._no_room = no_room or self._no_room
-        self._content, self._original = appended, _Original(start, None)
-        self._tree.nodes.detach(node)
-        node.attributes.file_id = NO_FILE_ID
-        if content is not None:
+    async def _append(self, call: Write, offset: int, data: bytes | memoryview) -> None:
+        self.state.check_unpublished()
+        self.state.check_gap(0, 0)
+        if self._appender is None:
+            await self._replace_content(None)
+            self._appender, self._node.is_pinned = Appender.begin(self._tree, self._node, self._budget), False
+        appender = self._appender
+        if not appender.log.length:
+            await appender.prepare()
+        if not await appender.make_room(data):
+            await appender.store(appender.log.length, self._rewrite)
+            appender.return_to_memory()
+        self._add(appender, call, offset, data)
+
+    def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview) -> None:
+        if data and call.begin():
+            appender.add(offset, data)
+            self._changed(self._node.attributes.size_bytes)
+            self.resume()
+
+    async def _end_appends(self) -> None:
+        """Get ready to change the content, which begins as a copy of exactly the node's version."""
+        if (appender := self._appender) is not None:
+            await appender.store(appender.log.length, self._rewrite)
+            self._appender, self._unchanged = None, copy.copy(self._node.attributes)
+            appender.close()
+            self._stop_timer()
+        self._node.is_pinned = True
+        self._tree.copies.drop(self._node)
+
+    async def _rewrite(self, node: Node, tail: Tail, count: int) -> Version:
+        other = Draft(self._tree, node, self._budget)
+        other.state.has_committed = True  # so that the copy may be streamed
+        try:
+            for offset in range(0, count, CHUNK_BYTES):
+                chunk = tail.read(offset, min(CHUNK_BYTES, count - offset))
+                await other._write(Write(), node.attributes.size_bytes, chunk, os.O_APPEND)
+            await other._commit()
+            return node.attributes.version
+        finally:
+            await other._discard()
+
+    def _set_timer(self, due_s: float) -> None:
+        def start() -> None:
+            self._timer = quiet_task(self._store_due())
+
+        if self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(due_s - time.monotonic(), start)
+
+    def _stop_timer(self) -> None:
+        timer, self._timer = self._timer, None
+        if timer is not None and not isinstance(timer, asyncio.Future):  # a task finds that out once it has the lock
+            timer.cancel()
+
+    async def _store_due(self) -> None:
+        """Store the appends that have waited long enough. If they are discarded, the next call reports that."""
+
+        async def store() -> None:
+            if self._timer is not asyncio.current_task():
+                return
+            self._is_timer_storing = True
             try:
-                self._original = _Original(start, await checksum(content, start))
-                async for chunk in chunks(content, start, node.attributes.size_bytes):
-                    await appended.write(appended.length, chunk)
+                await (self._store_changes() if self._appender is None else self._appender.store_due())
             finally:
-                await content.discard()
-        return True
+                self._is_timer_storing, self._timer = False, None
+            self.resume()
 
-    async def _write_appended(self, data: bytes | memoryview) -> None:
-        appended = self._content
-        assert isinstance(appended, Local)
-        if isinstance(appended, InMemory) and not self._budget.allows(appended.length, appended.length + len(data)):
-            raise self._needs_staging(f"Cannot append more than {FILE_BYTES_MAX >> 20} MB.")
-        self._node.is_dirty = True
-        await appended.write(appended.length, data)
-        self._changed(self._node.attributes.size_bytes + len(data))
-
-    async def _commit_appended(self) -> None:
-        """Append to the file at the path, again and again until no other client was quicker."""
-        tree, node, appended = self._tree, self._node, self._content
-        assert isinstance(appended, Local) and self._original is not None
-        ends_s = time.monotonic() + APPEND_TIMEOUT_S
-        while time.monotonic() < ends_s:
-            path = tree.nodes.last_path(node)
-            status = await tree.status(path)
-            facts = status and Attributes.of(status)
-            if facts is None or facts.kind != stat.S_IFREG:
-                raise self._replaced()
-            if facts.is_complete:
-                successor = Draft(tree, tree.nodes.successor(node, facts, time.monotonic()), self._budget)
-                try:
-                    original = await successor._append_for(self, appended, self._original)
-                except (AlluxioError, OSError) as error:
-                    if not is_stale(error):
-                        raise
-                else:
-                    if original is None:
-                        raise self._replaced()
-                    self._original, node.is_dirty = original, False
-                    await appended.cut(0)
-                    return
-                finally:
-                    await successor._discard()
-            await asyncio.sleep(random.uniform(0, APPEND_PAUSE_S))
-        raise Refused(errno.EBUSY, f'Other clients have kept writing "{node.name}" for {APPEND_TIMEOUT_S:g} s.')
-
-    async def _append_for(self, other: Draft, appended: Local, original: _Original) -> _Original | None:
-        """Store the bytes and attributes of another draft; return what this file has then, None if it is unrelated."""
-        facts = self._node.attributes
-        if facts.size_bytes < original.length:
-            return None
-        content = await self._load(facts.size_bytes)
-        assert isinstance(content, Local)
-        if original.checksum not in (None, await checksum(content, original.length)):
-            return None
-        own = copy.copy(other._node.attributes)
-        own.merge(other._unchanged, facts)
-        facts.mode, facts.owner, facts.group, facts.xattr = own.mode, own.owner, own.group, own.xattr
-        async for chunk in chunks(appended, 0, appended.length):
-            await self._write(Write(), facts.size_bytes, chunk, os.O_APPEND)
-        await self._commit()
-        if isinstance(self._content, Local):
-            return _Original(facts.size_bytes, await checksum(self._content, facts.size_bytes))
-        return _Original(facts.size_bytes, None)
+        async with self._tree.gate.using(self._node):
+            await self._change(store)
 
     # --- ending -----------------------------------------------------------------------------------------------------
 
@@ -645,7 +635,7 @@ class Draft:
         reads_original  the stored version is yet to be copied
         """
         fs, wanted, created, self._created = self._tree.fs, self._wanted(), self._created, None
-        if created is not None or not self._is_copy:
+        if created is not None or not self.state.is_copy:
             yield created or await fs.create_file(self._tree.nodes.path(self._node), **wanted, **more), wanted
             return
         path, conditional = self._tree.nodes.path(self._node), {**wanted, "if_file_id": self._node.attributes.file_id}
@@ -665,7 +655,7 @@ class Draft:
 
     def _wanted(self) -> dict[str, Any]:
         facts = self._node.attributes
-        self._gives_mode = self._is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None)
+        self._gives_mode = self.state.is_new or (facts.mode != self._unchanged.mode and facts.group_bits is None)
         if self._gives_mode:
             return {"overwrite": True, "mode": facts.mode, "xattr": facts.xattr}
         # The master passes on the owner and the ACL, too.
@@ -674,12 +664,38 @@ class Draft:
     async def _check_original(self) -> None:
         """Take over other clients' attributes, and refuse a copy whose original is gone before it is uploaded."""
         path = self._tree.nodes.path(self._node)
-        if await self.merge_attributes() or not self._is_copy:
+        if await self.merge_attributes() or not self.state.is_copy:
             return
         # Official masters have deleted the original for this draft's own stream.
         status = await self._tree.status(path) if isinstance(self._content, Streamed) else None
         if status is None or not isinstance(self._content, Streamed) or status.file_id != self._content.file_id:
             raise self._replaced()
+
+    async def _store_changes(self) -> None:
+        if not self._node.is_dirty or self._node.is_deleted:
+            return
+        if self._appender is not None:
+            await self._appender.store(self._appender.log.length, self._rewrite)
+        else:
+            await (self._commit_blank() if self.state.is_blank else self._commit())
+            self._tree.copies.drop(self._node)
+        self._stop_timer()
+
+    async def _commit_blank(self) -> None:
+        """Complete a new, empty file if it is still there, or give a stored one its new attributes."""
+        tree, node, facts = self._tree, self._node, self._node.attributes
+        try:
+            if self.state.is_new:
+                await self._commit()
+            elif await self.merge_attributes() and self._unchanged.is_complete:
+                facts.xattr = {MTIME: facts.mtime_value(facts.modified_ns), **facts.xattr}
+                await changes.apply(tree, tree.nodes.path(node), self._unchanged, facts)
+        except (AlluxioError, OSError) as error:
+            if not (isinstance(error, NotFound) or is_stale(error)):
+                raise
+        if node.is_dirty:
+            node.known_s = -math.inf
+        await self.start_over()
 
     async def _commit(self) -> None:
         node, content = self._node, self._content
@@ -694,8 +710,8 @@ class Draft:
         else:
             await self._check_original()
             begun = await self._complete_uploaded(content, size) or await self._store(content, size)
-        self._has_committed, self._is_copy, self._is_new, self._is_sequential = True, True, False, False
-        self._appended_from, self.is_sized_ahead = None, False
+        self.state.note_commit()
+        node.is_pinned = True
         status = await self._tree.status(path)
         if status is not None and status.file_id == begun.file_id:
             stored, first = Attributes.of(status), Attributes.of(begun)
@@ -708,8 +724,13 @@ class Draft:
                     setattr(node.attributes, name, getattr(stored, name))
             await changes.apply(self._tree, path, stored, node.attributes)
             node.attributes, node.known_s = stored, time.monotonic()
-        else:  # another client was quick to replace or delete it
-            self._tree.nodes.detach(node)
+        else:  # another client was quick to append to it, or to replace or delete it
+            node.attributes.file_id, node.attributes.origin_id, node.known_s = begun.file_id, 0, time.monotonic()
+            if status is None or status.origin_id != begun.file_id:
+                self._tree.nodes.detach(node)
+            else:
+                node.attributes.merge(Attributes.of(begun), stored := Attributes.of(status))
+                await changes.apply(self._tree, path, stored, node.attributes)
         node.is_dirty = False
 
     async def _store(self, content: Local, size: int) -> FileInfo:
@@ -730,7 +751,7 @@ class Draft:
 
     async def _send_ahead(self) -> None:
         node, content = self._node, self._content
-        if not node.is_dirty or node.is_deleted or content is None:
+        if not node.is_dirty or node.is_deleted or content is None or self.state.is_blank:
             return
         await self._check_original()
         if isinstance(content, Streamed):
@@ -754,12 +775,12 @@ class Draft:
         if not length:
             return None
         path = self._tree.nodes.path(self._node)
-        status = None if self._is_new else await self._tree.status(path)
+        status = None if self.state.is_new else await self._tree.status(path)
         if status is None:
             writer = await self._writer()
         else:
             # Even a file that may replace any version names one: masters that would delete it first refuse that.
-            file_id = self._node.attributes.file_id if self._is_copy else status.file_id
+            file_id = self._node.attributes.file_id if self.state.is_copy else status.file_id
             try:
                 writer = await self._tree.fs.create_file(path, **self._wanted(), if_file_id=file_id)
             except Unimplemented:
@@ -799,7 +820,7 @@ class Draft:
             return
         self._uploaded, file_id = None, stream.file_id
         await stream.discard()
-        if self._is_new and keeps_name:
+        if self.state.is_new and keeps_name:
             await self._create_again(file_id)
 
     async def _create_again(self, file_id: int | None) -> None:
@@ -808,7 +829,7 @@ class Draft:
         left = await self._tree.status(path)  # official masters keep what a writer gives up
         is_own = left is not None and left.file_id == file_id
         self._created = await self._tree.fs.create_file(path, **{**self._wanted(), "overwrite": is_own})
-        self._node.attributes.file_id = self._created.status.file_id
+        self._node.attributes.file_id = self._node.attributes.origin_id = self._created.status.file_id
         self._tree.nodes.unsaved.add(self._node)  # after a crash, the next process deletes the file with this id
 
     async def _discard(self) -> None:
@@ -816,8 +837,13 @@ class Draft:
         if node.is_dirty:
             # The kernel has cached bytes that the cluster will never have: no read may add the old version's to them.
             self._tree.nodes.detach(node)
-            node.attributes.file_id, node.is_dirty = NO_FILE_ID, False
+            node.attributes.file_id, node.attributes.origin_id, node.is_dirty = NO_FILE_ID, 0, False
         self._tree.copies.drop(node)
+        self._stop_timer()
+        node.is_pinned = False
+        appender, self._appender = self._appender, None
+        if appender is not None:
+            appender.close()
         await self._cancel_writers()
         await self._replace_content(None)
 

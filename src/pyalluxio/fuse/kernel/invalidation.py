@@ -1,0 +1,85 @@
+"""Makes the kernel drop the attributes and cached pages of a file.
+
+The kernel waits for pages that are being read, and no signal ends that wait. A mount's process that was killed in it
+could neither answer the read nor exit, so its supervisor would never replace it. Therefore a small child process sends
+these notifications. It is started for the first one, and ends with its parent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import subprocess
+import sys
+from struct import Struct
+
+from pyalluxio.fuse.kernel.protocol import OUT_HEADER
+
+log = logging.getLogger(__name__)
+
+TIMEOUT_S = 10.0
+_NOTIFY_INVAL_INODE = 2
+_RANGE = Struct("=Qqq")  # node id, offset, and length: 0 is up to the end
+# Each message comes with a socket for its answer, and gets a thread, so that one slow file delays no other.
+_CHILD = """
+import _thread, os, socket
+
+def notify(message, answer):
+    try:
+        try:
+            os.write(1, message)
+        except FileNotFoundError:  # the kernel has forgotten the file
+            pass
+        os.write(answer, b"1")
+    finally:
+        os.close(answer)
+
+parent = socket.socket(fileno=0)
+while (received := socket.recv_fds(parent, 64, 1))[0]:
+    _thread.start_new_thread(notify, (received[0], *received[1]))
+"""
+
+
+class Invalidation:
+    """Notifies the kernel through the descriptor of one mount's device."""
+
+    _channel: socket.socket
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._child: subprocess.Popen[bytes] | None = None
+
+    async def drop_pages(self, node_id: int, offset: int) -> bool:
+        """Drop a node's attributes, and its pages from the one with this offset on; return whether that is done."""
+        header = OUT_HEADER.pack(OUT_HEADER.size + _RANGE.size, _NOTIFY_INVAL_INODE, 0)
+        try:
+            if self._child is None or self._child.poll() is not None:
+                self._start()
+            answer, theirs = socket.socketpair()
+            with answer:
+                with theirs:
+                    socket.send_fds(self._channel, [header + _RANGE.pack(node_id, offset, 0)], [theirs.fileno()])
+                answer.setblocking(False)
+                async with asyncio.timeout(TIMEOUT_S):
+                    return bool(await asyncio.get_running_loop().sock_recv(answer, 1))
+        except OSError as error:
+            log.warning("The kernel has not dropped the outdated pages of a file: %r", error)
+            return False
+
+    def close(self) -> None:
+        """Let the child end, which closes its copy of the device."""
+        if self._child is not None:
+            self._channel.close()
+
+    def _start(self) -> None:
+        self.close()
+        self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        self._channel.setblocking(False)
+        with theirs:
+            self._child = subprocess.Popen(
+                [sys.executable, "-I", "-S", "-c", _CHILD],
+                stdin=theirs.fileno(),
+                stdout=self._descriptor,
+                stderr=subprocess.DEVNULL,
+            )

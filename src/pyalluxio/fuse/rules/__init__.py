@@ -1,0 +1,1 @@
+"""What a mount decides about drafts, logs and locked files. No I/O, and the caller passes the time."""

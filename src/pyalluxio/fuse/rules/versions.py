@@ -1,0 +1,45 @@
+"""How the version that a mount has open relates to the one that its path has now."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+# Of a node whose bytes are those of no stored version.
+NO_FILE_ID = -1
+
+
+class Version(NamedTuple):
+    """One version of a regular file. Versions that appends have made from each other have the same `origin_id`."""
+
+    file_id: int
+    origin_id: int
+    size_bytes: int
+    is_complete: bool = True
+
+    def is_continued_by(self, later: Version) -> bool:
+        """Return whether a later version begins with all bytes of this one, so that its readers can follow."""
+        if self.file_id < 0 or self.origin_id != later.origin_id or not later.is_complete:
+            return False
+        return not self.is_complete or (self.file_id != later.file_id and self.size_bytes <= later.size_bytes)
+
+
+class AfterLock(Enum):
+    """How an open file comes to show what the last holder of its lock has stored."""
+
+    STAY = auto()
+    SWITCH = auto()  # to the latest version, for all its descriptors
+    WAIT = auto()  # until the other readers have closed it
+
+
+def after_lock(opened: Version, latest: Version, *, has_changes: bool, has_other_readers: bool) -> AfterLock:
+    """Return what to do with a file whose lock was just granted.
+
+    has_changes        made without the lock. They stay, and their commit finds out whether they undo anything
+    has_other_readers  programs that read it without locks share its pages, and must not get two versions
+    """
+    is_own_creation = latest.file_id == opened.file_id and not latest.is_complete
+    if latest == opened or is_own_creation or has_changes:
+        return AfterLock.STAY
+    would_mix = has_other_readers and opened.size_bytes > 0 and not opened.is_continued_by(latest)
+    return AfterLock.WAIT if would_mix else AfterLock.SWITCH

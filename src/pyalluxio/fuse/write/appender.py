@@ -1,0 +1,291 @@
+"""Carries out `rules/logs.py` for one node: collects its tail, and appends that to the file in the cluster.
+
+The tail outlives the mount's process. Its bytes are in a file that the supervisor keeps open, and its length is saved
+in the same record as the reply to the write. So a write that the next process finds unanswered has added nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import copy
+import errno
+import logging
+import os
+import random
+import secrets
+import stat
+from collections.abc import Awaitable, Callable
+from time import monotonic
+
+from pyalluxio.client.append import marks
+from pyalluxio.errors import AlluxioError, FailedPrecondition, FileIncomplete, NotFound, PermissionDenied, Unimplemented
+from pyalluxio.fuse.inodes.attributes import Attributes
+from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced
+from pyalluxio.fuse.read.reading import Reading
+from pyalluxio.fuse.rules.logs import ENDING_BYTES, Ending, Log, Mark, Step
+from pyalluxio.fuse.rules.versions import NO_FILE_ID, Version
+from pyalluxio.fuse.write.content import CHUNK_BYTES, FILE_BYTES_MAX, Budget
+from pyalluxio.fuse.write.tail import Tail
+
+logger = logging.getLogger(__name__)
+
+# An append is repeated for so long while other clients get ahead of it, with random pauses up to the second number.
+TIMEOUT_S, PAUSE_S = 60.0, 0.03
+
+# Stores a copy of a node's version with the first bytes of a tail after it, for masters that cannot append.
+Rewrite = Callable[[Node, Tail, int], Awaitable[Version]]
+
+
+class Appender:
+    """The appends to one node. Callers hold the lock of its draft; only `add` may run beside `store`.
+
+    is_cheap  the last append did not have to rewrite the file; else only a close or an fsync stores the tail
+    """
+
+    def __init__(self, tree: Tree, node: Node, budget: Budget, log: Log, tail: Tail) -> None:
+        self._tree = tree
+        self._node = node
+        self._budget = budget
+        self._tail = tail
+        self.log = log
+        self.is_cheap = True
+        self._is_failing = False
+
+    @classmethod
+    def begin(cls, tree: Tree, node: Node, budget: Budget) -> Appender:
+        """Return one with an empty tail."""
+        mark = tree.idle_marks.pop() if tree.idle_marks else Mark(secrets.randbits(63), 0)
+        log = Log(node.attributes.version, mark, node.ending or Ending(NO_FILE_ID, 0, b""))
+        return cls(tree, node, budget, log, Tail.create(budget))
+
+    @property
+    def is_kept(self) -> bool:
+        """Whether the tail would outlive this process."""
+        return self._tree.copies.kept.get(self._node.id) is self.log
+
+    def fits_in_memory(self, count: int) -> bool:
+        """Return whether `add` can take so many bytes without `make_room`."""
+        return not self._tail.is_staged and self._tail.has_room(self.log.length + count)
+
+    async def prepare(self) -> None:
+        """Let an empty tail follow the node's version, whose last bytes rule 2 needs."""
+        log, node = self.log, self._node
+        if not log.is_overtaken:
+            base = log.base = node.attributes.version
+            if log.ending.origin_id != base.origin_id or not log.ending.data:
+                count, data = min(ENDING_BYTES, base.size_bytes), b""
+                try:
+                    data = await self._read(node.attributes, base.size_bytes - count, count)
+                except OSError as error:
+                    if not is_stale(error):
+                        raise
+                log.ending = Ending(base.origin_id, base.size_bytes, data)
+        if not self.is_kept:
+            self._tree.copies.keep_tail(node, log, self._tail.descriptor)
+
+    async def make_room(self, data: bytes | memoryview) -> bool:
+        """Do the part of a write that may have to wait for the disk; return False if this host has no room for it."""
+        length = self.log.length
+        if self.fits_in_memory(len(data)):
+            return True
+        try:
+            if not self._tail.is_staged and self._budget.staging.refusal(length + len(data), is_spare=True) is None:
+                self._use(await self._copied(self._tail.descriptor, 0, length, is_staged=True))
+            if not (self._tail.is_staged and self._tail.has_room(length + len(data))):
+                return False
+            await asyncio.to_thread(self._tail.write, length, data)
+        except OSError:
+            return False
+        return True
+
+    def return_to_memory(self) -> None:
+        """Let an empty tail take one write in memory, whatever the limits are."""
+        if self._tail.is_staged:
+            self._use(Tail.create(self._budget))
+
+    def add(self, offset: int, data: bytes | memoryview) -> None:
+        """Take a write. The caller must not wait for anything between this and its reply."""
+        log, node = self.log, self._node
+        if not self._tail.is_staged:
+            self._tail.write(log.length, data)
+        if not log.length and not log.is_overtaken:  # the node may have grown since `prepare`
+            log.base = node.attributes.version
+        log.add(offset, len(data), monotonic())
+        self._tail.reserve(log.length)
+        self._update_node()
+
+    async def take_over(self, descriptor: int, start: int, end: int) -> None:
+        """Take the appended bytes from a copy of the whole file, as processes of formats 1 and 2 have kept it."""
+        log, count = self.log, min(ENDING_BYTES, start)
+        log.base = log.base._replace(size_bytes=start)
+        log.ending = Ending(log.base.origin_id, start, os.pread(descriptor, count, start - count))
+        log.add(start, end - start, monotonic())
+        self._use(await self._copied(descriptor, start, log.length, is_staged=log.length > FILE_BYTES_MAX))
+
+    async def read(self, offset: int, count: int) -> bytes:
+        """Return bytes of the stored version and of the tail after it."""
+        log, facts = self.log, copy.copy(self._node.attributes)
+        if log.is_overtaken:
+            raise replaced(self._node.name)
+        start = facts.size_bytes = log.base.size_bytes
+        first, end = max(offset, start), min(offset + count, start + log.length)
+        stored = await self._read(facts, offset, min(end, start) - offset)
+        return stored + await asyncio.to_thread(self._tail.read, first - start, max(0, end - first))
+
+    async def store(self, count: int, rewrite: Rewrite | None) -> None:
+        """Append the tail's first bytes to the file at the path. After an error they are still in the tail.
+
+        Raises:  ESTALE: the path has an unrelated file.  Unimplemented: that needs `rewrite`.
+        """
+        log, ends_s = self.log, monotonic() + TIMEOUT_S
+        goal, is_base_current = log.mark.sequence + count, not log.unsettled_bytes
+        while log.mark.sequence < goal:
+            if monotonic() > ends_s:
+                raise Refused(errno.EBUSY, f'Other clients have kept writing "{self._node.name}" for {TIMEOUT_S:g} s.')
+            if is_base_current or await self._find_base():
+                is_base_current = await self._send(goal - log.mark.sequence, rewrite)
+            if not is_base_current and log.mark.sequence < goal:
+                await asyncio.sleep(random.uniform(0, PAUSE_S))
+
+    async def store_due(self) -> None:
+        """Store what the timer wants. Raises if the file or its lock is lost; after other errors it tries again."""
+        try:
+            await self.store(self.log.take_due(monotonic()), None)
+            self._is_failing = False
+        except (AlluxioError, OSError) as error:
+            if is_stale(error) or isinstance(error, FailedPrecondition):
+                raise
+            if not self._is_failing:
+                logger.warning('The appends to "%s" are not stored yet: %s', self._node.name, error)
+            self._is_failing = True
+            self.log.note_interruption(monotonic())
+
+    def close(self) -> None:
+        """Free the tail."""
+        if self.is_kept:
+            self._tree.copies.drop(self._node)
+        if not self.log.unsettled_bytes:
+            self._tree.idle_marks.append(self.log.mark)
+        self._tail.close()
+
+    async def _find_base(self) -> bool:
+        """Take one step with the path's latest version; return whether the tail can be sent now."""
+        log, tree = self.log, self._tree
+        status = await tree.status(tree.nodes.last_path(self._node))
+        if status is None or (facts := Attributes.of(status)).kind != stat.S_IFREG:
+            raise replaced(self._node.name)
+        sequence = marks.last_sequence(status, log.mark.writer_id)
+        step = log.next_step(facts.version, sequence, has_all_marks=marks.reach_back_to(status, log.base.size_bytes))
+        try:
+            if step is Step.COMPARE_SENT:
+                step = Step.DONE if await self._has_sent_bytes(facts) else Step.GIVE_UP
+            elif step is Step.COMPARE_ENDING:
+                _, end, data = log.ending
+                step = Step.SEND if await self._read(facts, end - len(data), len(data)) == data else Step.GIVE_UP
+        except OSError as error:
+            if not is_stale(error):
+                raise
+            return False
+        if step is Step.GIVE_UP:
+            raise replaced(self._node.name)
+        if step is Step.DONE:
+            await self._note_stored(facts.version)
+        elif step is Step.SEND:
+            log.rebase(facts.version)
+            self._update_node()
+        return step is Step.SEND
+
+    async def _send(self, count: int, rewrite: Rewrite | None) -> bool:
+        """Make one attempt; return False if the path has another file."""
+        log, tree = self.log, self._tree
+        is_first = log.begin_attempt(count)
+        tree.copies.save_now(self._node)
+        try:
+            stored = await self._append(rewrite)
+        except (AlluxioError, OSError) as error:
+            is_outdated = is_stale(error) or isinstance(error, NotFound | FileIncomplete)
+            if is_first and (is_outdated or isinstance(error, Unimplemented | PermissionDenied)):
+                log.note_refused()
+                tree.copies.save_now(self._node)
+            if not is_outdated:
+                raise
+            return False
+        self.is_cheap = stored.origin_id == log.base.origin_id
+        await self._note_stored(stored)
+        return True
+
+    async def _append(self, rewrite: Rewrite | None) -> Version:
+        log, tree = self.log, self._tree
+        path, data = tree.nodes.last_path(self._node), self._tail.first(log.unsettled_bytes)
+        try:
+            done = await tree.fs.append(path, data, if_origin_id=log.base.origin_id, mark=log.next_mark, create=False)
+        except (Unimplemented, PermissionDenied):  # the latter: a descriptor may outlast the mode that allowed it
+            self.is_cheap = False
+            if rewrite is None:
+                raise
+        else:
+            return Version(done.file_id, done.origin_id, done.length)
+        facts = Attributes.of(await tree.fs.get_status(path))
+        if facts.version != log.base:
+            raise replaced(self._node.name)
+        return await rewrite(tree.nodes.successor(self._node, facts, monotonic()), self._tail, log.unsettled_bytes)
+
+    async def _note_stored(self, latest: Version) -> None:
+        log, node, count = self.log, self._node, self.log.unsettled_bytes
+        last_bytes, rest = self._tail.read(max(0, count - ENDING_BYTES), min(count, ENDING_BYTES)), log.length - count
+        tail = await self._copied(self._tail.descriptor, count, rest, is_staged=self._tail.is_staged and rest > 0)
+        log.note_stored(latest, last_bytes)
+        node.ending, node.known_s = log.ending, monotonic()
+        node.attributes.ufs_fingerprint, node.attributes.stable_id = "", 0
+        self._update_node()
+        self._use(tail)
+
+    def _update_node(self) -> None:
+        log, node, facts = self.log, self._node, self._node.attributes
+        facts.file_id = NO_FILE_ID if log.is_overtaken else log.base.file_id
+        facts.origin_id, facts.size_bytes = log.base.origin_id, log.base.size_bytes + log.length
+        if log.is_overtaken:
+            self._tree.nodes.detach(node)
+            # Its readers get an error for the further bytes, rather than waiting for them for ever.
+            node.shown_bytes = min(log.next_offset, facts.size_bytes)
+        node.is_dirty = log.length > 0
+        self._tree.nodes.unsaved.add(node)
+
+    async def _copied(self, descriptor: int, offset: int, count: int, *, is_staged: bool) -> Tail:
+        """Return a new tail with a range of a file. For one in memory it does not wait, so no `add` comes between."""
+        with contextlib.ExitStack() as on_failure:
+            tail = Tail.create(self._budget, is_staged=is_staged)
+            on_failure.callback(tail.close)
+            tail.reserve(count)
+            if is_staged:
+                await asyncio.to_thread(tail.copy, descriptor, offset, count)
+            else:
+                tail.copy(descriptor, offset, count)
+            on_failure.pop_all()
+        return tail
+
+    def _use(self, tail: Tail) -> None:
+        former, self._tail = self._tail, tail
+        self._tree.copies.keep_tail(self._node, self.log, tail.descriptor)
+        former.close()
+
+    async def _has_sent_bytes(self, facts: Attributes) -> bool:
+        log = self.log
+        for offset in range(0, log.unsettled_bytes, CHUNK_BYTES):
+            count = min(CHUNK_BYTES, log.unsettled_bytes - offset)
+            if await self._read(facts, log.base.size_bytes + offset, count) != self._tail.read(offset, count):
+                return False
+        return True
+
+    async def _read(self, facts: Attributes, offset: int, count: int) -> bytes:
+        """Return bytes of a stored version of the node's path."""
+        if count <= 0:
+            return b""
+        reading = Reading(self._tree, self._tree.nodes.successor(self._node, facts, monotonic()))
+        try:
+            return bytes(await reading.read(offset, count))
+        finally:
+            await reading.close()
