@@ -24,7 +24,7 @@ BUGS = {
     "any request acknowledges": (" and state.recalls[0].number <= number", ""),
     "deaf worker is renewed": ("min(arrived_s, state.recalls[0].began_s)", "arrived_s"),
     "holder ends before its lease": ("if now_s >= state.expires_s", "if True"),
-    "renewal has only the last recall": ("in state.recalls if recall.scope]", "in state.recalls if recall.scope][-1:]"),
+    "renewal has only the last recall": ("for scope in recall.scopes]", "for scope in recall.scopes][-1:]"),
     "status without a journaled lease": ("self.covers(holder, path) and ", ""),
     "status during the commit": ("scope in self._changing or ", ""),
     "scope stays vacant": ("self._vacant.pop(scope, None)", "pass"),

@@ -9,8 +9,9 @@ SAVED_MS = 1_000
 class TokenBucket:
     """The budget of one job, of all jobs, or of one storage; without a limit it never waits."""
 
-    def __init__(self, per_s: int | None, now_ms: int) -> None:
+    def __init__(self, per_s: int | None, now_ms: int, saved_ms: int = SAVED_MS) -> None:
         self.per_s = per_s
+        self._saved_ms = saved_ms
         self._balance = 0.0
         self._at_ms = now_ms
 
@@ -26,7 +27,7 @@ class TokenBucket:
         if self.per_s is None:
             return 0
         earned = max(0, now_ms - self._at_ms) * self.per_s / 1000
-        self._balance = min(self._balance + earned, self.per_s * SAVED_MS / 1000)
+        self._balance = min(self._balance + earned, self.per_s * self._saved_ms / 1000)
         self._at_ms = now_ms
         if self._balance >= 0:
             return 0

@@ -11,6 +11,8 @@ SMALL_CLUSTER_WORKERS: Final = 200
 POLL_FACTOR_MAX: Final = 5.0  # the leader takes a worker for one that persists files if it has asked within 15 s
 # Counts of reads in one heartbeat of all workers together. A master looks up only half as many files a second.
 READ_ROWS: Final = 2048
+# Paths of hits, for each of their kinds, in one report of all holders of leases together.
+HIT_PATHS: Final = 2048
 
 
 def poll_factor(worker_count: int) -> float:

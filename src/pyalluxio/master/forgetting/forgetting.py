@@ -41,6 +41,7 @@ GRACE = "alluxio.master.metastore.inode.grace.period"
 DISK_BYTES_PER_INODE = 2_000
 DISK_SHARE = 0.25  # of the space that inodes have or could get
 STEP_INODES = 100  # about 5 ms
+RECALLED_MAX = 1000
 STEP_PAUSE_S = 0.01
 IDLE_PAUSE_MIN_S, IDLE_PAUSE_MAX_S = 0.02, 5.0
 
@@ -128,8 +129,10 @@ class Forgetting:
         with self._master.view() as context:
             if now_s < self._began_s + self._grace_s or context.may_lack_places or not self._is_above_budget(context):
                 return False
-            recalled = [each for each in self._recalled.take(STEP_INODES) if not self._recalled.is_waiting(each)]
-            candidates = recalled or self._unread(context) or self._used.take(STEP_INODES)
+            # A step costs a call of each holder.
+            count = min(max(STEP_INODES, len(self._recalls.ledger.holders)), RECALLED_MAX)
+            recalled = [each for each in self._recalled.take(count) if not self._recalled.is_waiting(each)]
+            candidates = recalled or self._unread(context, count) or self._used.take(count)
         try:
             await self._forget(candidates, were_recalled=bool(recalled))
         except AlluxioError:
@@ -141,14 +144,14 @@ class Forgetting:
         inode_count = context.tx.get(COUNTERS, INODE_COUNT) or 0
         return inode_count > self.budget(inode_count)
 
-    def _unread(self, context: ReadContext) -> list[int]:
+    def _unread(self, context: ReadContext, count: int) -> list[int]:
         """Return the next inodes of the table, for the sake of those without an event in this leadership."""
         if self._unread_id is None:
             if not (self._used.has_overflowed or self._recalled.has_overflowed):
                 return []
             self._used.has_overflowed = self._recalled.has_overflowed = False
-        inode_ids = [inode_id for inode_id, _ in islice(context.tx.scan(LOADED, self._unread_id), STEP_INODES)]
-        self._unread_id = inode_ids[-1] + 1 if len(inode_ids) == STEP_INODES else None
+        inode_ids = [inode_id for inode_id, _ in islice(context.tx.scan(LOADED, self._unread_id), count)]
+        self._unread_id = inode_ids[-1] + 1 if len(inode_ids) == count else None
         return inode_ids
 
     def _idle_path(self, context: ReadContext, inode_id: int) -> str | None:
@@ -158,24 +161,28 @@ class Forgetting:
         return forgettable_path(context, inode_id, lambda mount_id: storages.of_mount(mount_id).is_object_store)
 
     async def _forget(self, candidates: list[int], *, were_recalled: bool) -> None:
-        rest = candidates[::-1]
-        while rest:  # once, unless the paths are very deep
-            idle: dict[int, str] = {}
+        rest, parts = candidates[::-1], list[dict[int, str]]()
+        while rest:
+            parts.append(idle := {})
             budget = StepBudget(2 * STEP_INODES)
             with self._master.view() as context:
-                while rest and not budget.is_spent:
+                for _ in range(min(STEP_INODES, len(rest))):
                     self.examined_count += 1
                     if (path := self._idle_path(context, inode_id := rest.pop())) is not None:
                         idle[inode_id] = path
                         budget.charge(path)
-            leased = {inode_id: path for inode_id, path in idle.items() if self._recalls.ledger.may_be_held(path)}
-            # Also the second time: the pipeline would recall whole folders for so many paths, with their cached files.
-            await self._recalls.recall(*leased.values())
-            if not were_recalled:
-                for inode_id in leased:
-                    self._recalled.note(inode_id)
-                    del idle[inode_id]
-            await (self._commit(idle) if idle else asyncio.sleep(0))
+                    if budget.is_spent:  # the paths are very deep
+                        break
+            await asyncio.sleep(0)
+        may_be_held = self._recalls.ledger.may_be_held
+        leased = {inode_id: path for idle in parts for inode_id, path in idle.items() if may_be_held(path)}
+        # Also the second time: the pipeline would recall whole folders for so many paths, with their cached files.
+        await self._recalls.recall(*leased.values())
+        for inode_id in () if were_recalled else leased:
+            self._recalled.note(inode_id)
+        for idle in parts:
+            if due := [inode_id for inode_id in idle if were_recalled or inode_id not in leased]:
+                await self._commit(due)
 
     async def _commit(self, inode_ids: Iterable[int]) -> None:
         def forget(context: OpContext) -> None:

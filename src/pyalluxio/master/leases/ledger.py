@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from zlib import crc32
 
 from msgspec import Struct, field
@@ -40,13 +40,13 @@ FILTER_BITS = 1 << 25  # 4 MB; with 3 million leased files, one other path in tw
 
 
 class Recall(Struct, eq=False):
-    """A scope that holders must drop; an empty one only asks for a sign of life.
+    """Scopes that holders must drop; without any, it only asks for a sign of life.
 
     waiting  the holders that have neither acknowledged it nor ended
     """
 
     number: int
-    scope: str
+    scopes: Sequence[str]
     began_s: float
     changed_s: float
     waiting: set[int]
@@ -129,7 +129,7 @@ class Ledger:
             return Renewal()
         from_s = min(arrived_s, state.recalls[0].began_s) if state.recalls else arrived_s
         state.expires_s = max(state.expires_s, from_s + LEASE_S)
-        recalled = [recall.scope for recall in state.recalls if recall.scope]
+        recalled = [scope for recall in state.recalls for scope in recall.scopes]
         return Renewal(holder, self.leadership, self.number, recalled, from_s + LEASE_S - arrived_s)
 
     def end(self, holder: int) -> None:
@@ -206,7 +206,7 @@ class Ledger:
         self.surveyed.difference_update(tops)
         for top in tops:
             if top in self._open:
-                recall = self._open.pop(top) or self._send(top + OPEN, self.holders_at(top, is_folder=True), now_s)
+                recall = self._open.pop(top) or self._send([top + OPEN], self.holders_at(top, is_folder=True), now_s)
                 if recall.waiting:
                     self._open[top] = recall
                     recalls.append(recall)
@@ -223,11 +223,24 @@ class Ledger:
             return recall
         folder = paths.parent(path)
         if not is_folder and self._is_busy(folder, now_s):
-            recall = self._send(folder + "/", self.holders_at(folder, is_folder=True), now_s)
-        else:
-            recall = self._send(path, self.holders_at(path, is_folder=is_folder), now_s)
-        self._vacant[recall.scope] = recall
-        if len(self._vacant) > SCOPES_MAX:
+            return self._vacate([folder + "/"], self.holders_at(folder, is_folder=True), now_s)
+        return self._vacate([path], self.holders_at(path, is_folder=is_folder), now_s)
+
+    def recall_trees(self, tops: Iterable[str], now_s: float) -> list[Recall | None]:
+        """Like `recall` for each folder, but all new scopes share one recall, since that costs time for each holder."""
+        held = list(filter(self.may_be_held, tops))
+        recalls = [self.recall(top, now_s, is_folder=True) for top in held if self._vacancy(top, True)]
+        if new := {top for top in held if not self._vacancy(top, True)}:
+            above = {folder for top in new for folder in upwards(top)}
+            trees = [tree for tree in self.holders_of if tree in above or not new.isdisjoint(upwards(tree))]
+            holders = {holder for tree in trees for holder in self.holders_of[tree]} - self.ended
+            recalls.append(self._vacate(sorted(new), holders, now_s))
+        return recalls
+
+    def _vacate(self, scopes: Sequence[str], holders: set[int], now_s: float) -> Recall:
+        recall = self._send(scopes, holders, now_s)
+        self._vacant.update(dict.fromkeys(scopes, recall))
+        while len(self._vacant) > SCOPES_MAX:
             self._vacant.popitem(last=False)
         return recall
 
@@ -235,7 +248,7 @@ class Ledger:
         """Ask the holders of a folder for a sign of life, so that dead ones have ended before it may be changed."""
         if not self.may_be_held(folder):
             return None
-        return self._vacancy(folder, True) or self._send("", self.holders_at(folder, is_folder=True), now_s)
+        return self._vacancy(folder, True) or self._send([], self.holders_at(folder, is_folder=True), now_s)
 
     def begin_change(self, changed: Mapping[str, bool], now_s: float) -> list[Recall | None]:
         """Return what a batch has to wait for before it is proposed, with the ends of all `ended` holders.
@@ -276,9 +289,9 @@ class Ledger:
         count = self._recall_counts[folder] = self._recall_counts.get(folder, 0) + 1
         return count >= BUSY_COUNT
 
-    def _send(self, scope: str, holders: set[int], now_s: float) -> Recall:
+    def _send(self, scopes: Sequence[str], holders: set[int], now_s: float) -> Recall:
         self.number += bool(holders)
-        recall = Recall(self.number, scope, now_s, now_s, holders)
+        recall = Recall(self.number, scopes, now_s, now_s, holders)
         for holder in holders:
             self.holders[holder].recalls.append(recall)
         return recall

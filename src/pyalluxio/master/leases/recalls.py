@@ -147,7 +147,7 @@ class Recalls:
 
     async def recall(self, *tops: str) -> None:
         """Return when no worker has a status in some trees, after LEASE_S at the latest. Raises NotLeader."""
-        if (wait := self._wait_for(self.ledger.recall(top, self._now_s(), is_folder=True) for top in tops)) is not None:
+        if (wait := self._wait_for(self.ledger.recall_trees(tops, self._now_s()))) is not None:
             await wait
 
     def _wake_holders(self, recalls: Iterable[Recall | None]) -> list[Recall]:
@@ -155,7 +155,7 @@ class Recalls:
         pending = list(dict.fromkeys(recall for recall in recalls if recall is not None and recall.waiting))
         for recall in pending:
             if recall.number > self._sent_number:
-                self.counts.recalls += bool(recall.scope)
+                self.counts.recalls += len(recall.scopes)
                 for holder in recall.waiting:
                     self.wake(holder)
         self._sent_number = self.ledger.number

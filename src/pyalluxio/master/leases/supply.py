@@ -38,6 +38,7 @@ from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state import features, inode_tree
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES
+from pyalluxio.wire import pace
 from pyalluxio.wire.leases import OPEN, PATH_BYTES_MAX, REPORTED_MAX, may_be_fetched, upwards
 
 log = logging.getLogger(__name__)
@@ -49,10 +50,15 @@ RECENT_MAX = 20_000
 RECENT_S = 0.5
 COLLECT_S = 0.5  # changes wait for others, unless a load ends
 UPKEEP_S = 1.0
+ROUND_PAUSE_S = 0.02  # each round looks at all outboxes, so those of a large cluster wait for a multiple of this
+JOINED_WITHIN_S = 1.0  # such pages of a listing travel as one, with the time of the oldest
 # A tree may be far larger than what is read of it, so misses pay for its walk.
 PATHS_PER_MISS = 1000
 PATHS_PER_COLD_READ = 25  # of a survey
 WALKS_MAX = 256
+WOKEN_MAX = 16  # holders, for a listing
+# For a worker with a full outbox. It lacks what a walk passes meanwhile until the next walk, which may be in an hour.
+WALK_PATIENCE_S = 15.0
 PAUSE_PER_PATH_S = 0.002  # before the same tree is walked again
 LEASES_PER_COMMIT = 256
 
@@ -62,6 +68,7 @@ class Outbox(Struct):
 
     trees   those that have to be journaled before it gets the `paths`
     serial  of the last reply. Skipping a number tells the worker that it may have missed a changed status
+    listings_min  so many listings are worth a reply; fewer wait for the next one
     """
 
     holder: int
@@ -70,10 +77,20 @@ class Outbox(Struct):
     trees: set[str] = field(default_factory=set)
     listings: deque[tuple[str, Span, bool]] = field(default_factory=lambda: deque(maxlen=QUEUED_MAX))
     questions: deque[tuple[str, bytes]] = field(default_factory=lambda: deque(maxlen=REPORTED_MAX["questions"]))
+    listings_min: int = 1
+
+    def add_listing(self, folder: str, span: Span, recursive: bool) -> None:
+        if self.listings:
+            last_folder, last, was_recursive = self.listings[-1]
+            is_next = (last_folder, last.upto, was_recursive) == (folder, span.after, recursive)
+            if is_next and 0 <= span.asked_s - last.asked_s < JOINED_WITHIN_S:
+                self.listings.pop()
+                span = Span(last.after, span.upto, last.asked_s)
+        self.listings.append((folder, span, recursive))
 
     @property
     def has_news(self) -> bool:
-        return bool((self.paths and not self.trees) or self.listings or self.questions)
+        return bool((self.paths and not self.trees) or len(self.listings) >= self.listings_min or self.questions)
 
 
 class _Walk(Struct):
@@ -187,9 +204,12 @@ class Supply:
         ledger = self._recalls.ledger
         if ledger.trees and ledger.may_be_held(folder):
             holders = ledger.holders_at(folder, is_folder=True)
+            # In a large cluster each page would cost a further renewal of every worker.
+            listings_min = 1 if len(holders) <= WOKEN_MAX else QUEUED_MAX // 16
             for outbox in self.outboxes.values():
                 if outbox.holder in holders:
-                    outbox.listings.append((folder, span, recursive))
+                    outbox.add_listing(folder, span, recursive)
+                    outbox.listings_min = listings_min
             self.resume()
 
     @contextmanager
@@ -245,7 +265,7 @@ class Supply:
             for outbox in self.outboxes.values():
                 if outbox.has_news:
                     self._recalls.wake(outbox.holder)
-            await asyncio.sleep(0)
+            await asyncio.sleep(ROUND_PAUSE_S * (pace.poll_factor(len(self.outboxes)) - 1))
             with suppress(TimeoutError):
                 async with asyncio.timeout(UPKEEP_S):
                     await self._has_work.wait()
@@ -363,7 +383,7 @@ class Supply:
 
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
-        holders, heard_s = self._recalls.ledger.holders, self._now_s() - UPKEEP_S
+        holders, heard_s = self._recalls.ledger.holders, self._now_s() - WALK_PATIENCE_S
         for walk in [walk for walk in self._walks.values() if walk.stack and walk.credit > 0]:
             full = (box.holder for box in self.outboxes.values() if len(box.paths) >= QUEUED_MAX // 2)
             if any(holder in holders and holders[holder].heard_s > heard_s for holder in full):

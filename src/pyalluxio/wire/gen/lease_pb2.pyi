@@ -108,7 +108,7 @@ class Adoption(_message.Message):
     def __init__(self, blockId: _Optional[int] = ..., isWanted: _Optional[bool] = ..., isBusy: _Optional[bool] = ..., status: _Optional[_Union[Status, _Mapping]] = ..., hasOtherOwner: _Optional[bool] = ...) -> None: ...
 
 class RenewResponse(_message.Message):
-    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS")
+    __slots__ = ("renewal", "statuses", "listings", "permits", "grantKey", "grantExpiresMs", "serial", "clusterId", "nowS", "holderCount")
     RENEWAL_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     LISTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +118,7 @@ class RenewResponse(_message.Message):
     SERIAL_FIELD_NUMBER: _ClassVar[int]
     CLUSTERID_FIELD_NUMBER: _ClassVar[int]
     NOWS_FIELD_NUMBER: _ClassVar[int]
+    HOLDERCOUNT_FIELD_NUMBER: _ClassVar[int]
     renewal: Renewal
     statuses: _containers.RepeatedCompositeFieldContainer[Status]
     listings: _containers.RepeatedCompositeFieldContainer[Listing]
@@ -127,7 +128,8 @@ class RenewResponse(_message.Message):
     serial: int
     clusterId: str
     nowS: float
-    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ...) -> None: ...
+    holderCount: int
+    def __init__(self, renewal: _Optional[_Union[Renewal, _Mapping]] = ..., statuses: _Optional[_Iterable[_Union[Status, _Mapping]]] = ..., listings: _Optional[_Iterable[_Union[Listing, _Mapping]]] = ..., permits: _Optional[_Iterable[_Union[Permit, _Mapping]]] = ..., grantKey: _Optional[bytes] = ..., grantExpiresMs: _Optional[int] = ..., serial: _Optional[int] = ..., clusterId: _Optional[str] = ..., nowS: _Optional[float] = ..., holderCount: _Optional[int] = ...) -> None: ...
 
 class Renewal(_message.Message):
     __slots__ = ("holder", "leadership", "number", "recalled", "lease_s", "settings", "first_sequence", "sequence")

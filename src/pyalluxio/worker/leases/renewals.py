@@ -20,6 +20,7 @@ from msgspec import msgpack
 
 from pyalluxio.errors import AlluxioError, Status
 from pyalluxio.system_calls import memfd_create
+from pyalluxio.wire import pace
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import IDLE_WAIT_S, LEASE_S, REPORTED_MAX, SERVICE, Renewal
 from pyalluxio.wire.methods import Method, method
@@ -64,6 +65,8 @@ class Renewals:
         self._files = ExitStack()
         self._worker_id: Callable[[], int] = int
         self._reads = pb.Reads()
+        self._holder_count = 0
+        self._limits = dict(REPORTED_MAX)
         self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
         self._miss_count = 0
         self._misses_due = MISSES_MIN
@@ -143,9 +146,9 @@ class Renewals:
             reads.leadership = asked.leadership
             del reads.checked[:]
         reads.checkCount += 1
-        if len(reads.checked) < REPORTED_MAX["checked"]:
+        if len(reads.checked) < self._limits["checked"]:
             reads.checked.add(path=file.path.decode(), askedS=asked.leaders_s, hasWaited=has_waited)
-        self._count(1)
+        self._count(self._limits["checked"] == REPORTED_MAX["checked"])  # a sample is not worth a call of its own
 
     def _write(self, change: Callable[..., None], *arguments: Any) -> None:
         if self._tenure.last.holder:
@@ -184,13 +187,16 @@ class Renewals:
         self._is_idle = asked_s > self._read_s + IDLE_AFTER_S
         wait_s = IDLE_WAIT_S if self._is_idle else self._tenure.wait_s(asked_s)
         # Not with every renewal: a miss makes the leader reply, and the next renewal would have another miss.
-        is_due = self._is_idle or asked_s >= self._reported_s + REPORT_S
+        is_due = self._is_idle or asked_s >= self._reported_s + REPORT_S * pace.poll_factor(self._holder_count)
         reads = self._take_reads() if is_due else pb.Reads(workerId=self._worker_id())
         request = pb.RenewRequest(
             holder=last.holder, leadership=last.leadership, number=last.number, waitS=wait_s, reads=reads
         )
         reply = await self._call(method(SERVICE, "RenewLease"), request, wait_s + REPLY_TIMEOUT_S)
         self._replied_s = boot_time_s(), reply.nowS
+        self._holder_count = reply.holderCount
+        for kind in ("used", "opened", "checked"):
+            self._limits[kind] = min(REPORTED_MAX[kind], pace.share(pace.HIT_PATHS, reply.holderCount))
         if self._tenure.accept(Renewal(*(getattr(reply.renewal, name) for name in Renewal._fields)), asked_s):
             self._writer.clear()
         self._writer.apply(reply, asked_s, self._tenure.until_s)
@@ -224,7 +230,7 @@ class Renewals:
         reads = self._reads
         for kind, subject in notes:
             listed = getattr(reads, kind)
-            if len(listed) >= REPORTED_MAX[kind]:
+            if len(listed) >= self._limits[kind]:
                 continue
             if kind != "questions":
                 listed.append(subject.decode(errors="replace"))

@@ -325,7 +325,7 @@ async def test_leased_id_lasts_the_grace_period_from_its_recall() -> None:
         assert all(recalls.ledger.hand_out(7, name, now_s()) for name in names)
         waiting = asyncio.create_task(wait(cluster, 2))
         await until(lambda: recalls.ledger.holders[7].recalls)
-        assert sorted(each.scope for each in recalls.ledger.holders[7].recalls) == sorted(names), "not their folder"
+        assert [each.scopes for each in recalls.ledger.holders[7].recalls] == [sorted(names)], "not their folder"
         recalls.acknowledge(7, recalls.ledger.leadership, recalls.ledger.number)
         assert len(await waiting) == len(names)
         assert await wait(cluster, 1) == []

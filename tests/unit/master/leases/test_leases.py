@@ -18,6 +18,7 @@ from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.storage.storage_findings import Wanted
 from pyalluxio.master.ops import object_attributes
 from pyalluxio.master.ops.sync_tree import Area
+from pyalluxio.master.rpc.files import lease_service
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.tx import INODES, LEASES
 from pyalluxio.ufs.attributes import AS_OF
@@ -376,6 +377,26 @@ async def test_opens_change_the_access_time() -> None:
 
         await eventually(accessed, [FILE])
         assert cluster.master.recalls.counts.recalls == 0
+
+
+@pytest.mark.parametrize(("holder_count", "saved_ms", "count"), [(1000, 100_000, 2), (1, 40, 5)])
+async def test_an_epoch_changes_only_some_access_times(
+    holder_count: int, saved_ms: int, count: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first epoch of each day would cost the leader a journal entry and a status for every hit."""
+    monkeypatch.setattr(lease_service, "ACCESS_TIMES_SAVED_MS", saved_ms)
+    async with leasing(Disk()) as (cluster, [holder]):
+        paths = await cached(cluster, holder, 30)
+        cluster.clock.ms = max(cluster.clock.ms, (await cluster.status(FILE)).lastAccessTimeMs) + 2 * DAY_MS
+        for number in range(1, holder_count):
+            cluster.master.recalls.ledger.join(number, cluster.clock.monotonic_s())
+        await holder.read(paths, flags=0)
+        assert all(map(holder.find, paths))
+
+        async def accessed_count() -> int:
+            return sum(info.lastAccessTimeMs == cluster.clock.ms for info in await cluster.infos("/m/set"))
+
+        await eventually(accessed_count, count)
 
 
 async def test_statuses_follow_blocks_and_pages() -> None:

@@ -11,7 +11,7 @@ import asyncio
 import logging
 import math
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Hashable
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -231,18 +231,22 @@ class Revalidation:
         if not ages.is_interval and not self.use_known(path, top, ages):
             self._use(path, top, ages, self.now_s(), NEVER_S)
 
-    def confirmed_by_workers(self, context: ReadContext, checks: Iterable[tuple[str, float, bool]]) -> None:
+    def confirmed_by_workers(
+        self, context: ReadContext, checks: Collection[tuple[str, float, bool]], left_out_count: int = 0
+    ) -> None:
         """Record that workers have found known files unchanged, with one request each. It reads no inode.
 
         checks  a path, whose inode must still be the version that was compared; a time on this master's monotonic
                 clock, no later than the request; and whether a reader has waited for the answer
+        left_out_count  further checks, of which these are a sample
         """
         rules, now_s = self._rules_of(context), self.now_s()
-        for path, asked_s, has_waited in checks:
+        for number, (path, asked_s, has_waited) in enumerate(checks):
             ages, top = rules.at(path)
-            self.counts.checks += 1
+            weight = 1 + (left_out_count + number) // len(checks)
+            self.counts.checks += weight
             if not ages.is_interval:
-                self._charge(paths.parent(path), requests=1, waits=has_waited)
+                self._charge(paths.parent(path), requests=weight, waits=weight * has_waited)
                 self._use(path, top, ages, now_s, self._times.confirmed_s(path, top))
             self._times.checked(path, min(asked_s, now_s), by_worker=True)
 

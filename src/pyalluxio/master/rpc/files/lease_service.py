@@ -14,6 +14,7 @@ from pyalluxio import __version__
 from pyalluxio import path as paths
 from pyalluxio.conf import Configuration
 from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLeader, ResourceExhausted, SafeMode
+from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.adoption import Adoption
 from pyalluxio.master.leases.recalls import Recalls, new_number
@@ -44,6 +45,8 @@ REPLY_BYTES = 1 << 20
 STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
 # Only a path's own worker learns where its blocks move. Any other one has to ask again after this time.
 GUEST_S = 3.0
+# Each new access time costs a journal entry and a new status. Further ones stay due, for a later open.
+ACCESS_TIMES_PER_S, ACCESS_TIMES_SAVED_MS = 100, 100_000
 # Under a shorter maximum age, a status might expire again before the bucket has confirmed it to a worker.
 CHECKED_FROM_S = 1.0
 
@@ -68,6 +71,10 @@ class LeaseService:
         self._grants = grants
         self._now_s = master.clock.monotonic_s
         self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
+        self._opens = TokenBucket(
+            ACCESS_TIMES_PER_S, master.clock.now_ms() - ACCESS_TIMES_SAVED_MS, ACCESS_TIMES_SAVED_MS
+        )
+        self._cluster_id = 0, ""  # with the leadership that has read it
         own = master.settings
         ages = [conf.text_or_none(name) for name in (MAX_AGE, LISTING_AGE, SYNC_INTERVAL)]
         root = [(name, text) for name, text in sorted(own.root_mount.properties) if name in (MAX_AGE, LISTING_AGE)]
@@ -102,8 +109,10 @@ class LeaseService:
             ledger.join(holder := new_number(), arrived_s)
         else:
             raise ResourceExhausted(f"{HOLDERS_MAX} workers hold leases, which is the limit. Try again in a minute.")
-        with self._master.view() as context:
-            reply.clusterId = cluster_id(context)
+        if self._cluster_id[0] != ledger.leadership:
+            with self._master.view() as context:
+                self._cluster_id = ledger.leadership, cluster_id(context)
+        reply.clusterId, reply.holderCount = self._cluster_id[1], len(ledger.holders)
         await fence.confirm()
         renewal = ledger.renew(holder, arrived_s)._replace(
             settings=self._settings, first_sequence=recalls.first_sequence, sequence=recalls.sequence()
@@ -151,7 +160,7 @@ class LeaseService:
     async def _take(self, reads: Any) -> None:
         """Do for the reads at a worker what GetStatus does for those at the leader."""
         supply, worker_id, budget = self._supply, reads.workerId, LoopBudget()
-        if not supply.is_enabled:
+        if not supply.is_enabled or len(reads.ListFields()) <= reads.HasField("workerId"):
             return
         if worker_id in supply.outboxes:
             supply.outboxes[worker_id].questions.extend((each.user, each.acls) for each in reads.questions)
@@ -167,9 +176,15 @@ class LeaseService:
                     self._metadata.revalidation.use_leased(context, path)
         if reads.checked and reads.leadership == self._recalls.ledger.leadership:
             checks = [(each.path, each.askedS, each.hasWaited) for each in reads.checked if paths.is_plain(each.path)]
+            del checks[REPORTED_MAX["checked"] :]
             with self._master.view() as context:
-                self._metadata.revalidation.confirmed_by_workers(context, checks[: REPORTED_MAX["checked"]])
+                self._metadata.revalidation.confirmed_by_workers(
+                    context, checks, max(0, reads.checkCount - len(checks))
+                )
         for path in _paths(reads, "opened"):
+            if self._opens.wait_ms(self._master.clock.now_ms()):
+                break
+            self._opens.spend(1)
             await budget.spend(path)
             with self._master.view() as context:
                 if (inode := inode_at(context.tx, path)) is not None:
