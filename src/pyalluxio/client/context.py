@@ -98,7 +98,7 @@ class Context:
         self.lookups: Lookups = master
         self.file_sources: Callable[[Context, FileInfo, str], Any] | None = None
         self._configuration = configuration
-        self._only_workers = frozenset(only_workers)
+        self.only_workers = frozenset(only_workers)
         # By the longest prefix that has defaults; None: the rest.
         self._settings_at: dict[str | None, Settings] = {None: settings} if settings else {}
         self._defaults_at: dict[str | None, Defaults] = {None: settings.defaults} if settings else {}
@@ -206,19 +206,19 @@ class Context:
         return self.silent.left_out(await self.workers(fresh=fresh, with_usage=policy.needs_usage), failed)
 
     def _counting(self, live: list[WorkerInfo]) -> list[WorkerInfo]:
-        if not self._only_workers:
+        if not self.only_workers:
             return live
-        found = [one for one in live if not self._only_workers.isdisjoint(one.address.names)]
+        found = [one for one in live if not self.only_workers.isdisjoint(one.address.names)]
         if not found:
             names = ", ".join(sorted(one.address.names[0] for one in live)) or "none"
-            raise Unavailable(f"No live worker is named {' or '.join(sorted(self._only_workers))}; live are: {names}.")
+            raise Unavailable(f"No live worker is named {' or '.join(sorted(self.only_workers))}; live are: {names}.")
         return found
 
     def reads_at_owners(self, path: str) -> bool:
         """Return whether cold blocks of a path are read through their owners, as the master expects."""
         from pyalluxio.client.policy import Owner
 
-        return type(self.settings_at(path).ufs_read_policy) is Owner and not self._only_workers
+        return type(self.settings_at(path).ufs_read_policy) is Owner and not self.only_workers
 
     def channel(self, address: WorkerAddress) -> Channel:
         """Return the channel to a worker, one for all streams."""

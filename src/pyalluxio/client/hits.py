@@ -10,6 +10,7 @@ Rule 3: no read waits for a worker that has failed here, or for a newer list of 
 Rule 4: a reader beside a worker gets only small ranges, and only from that worker. Otherwise it opens the file, to read
         the blocks on its host itself.
 Rule 5: a request names its cluster, since a worker of another one may have taken the address of a listed worker.
+Rule 6: the path's worker may have to ask the bucket. It says so first, and the wait is then hedged as a cold read.
 """
 
 from __future__ import annotations
@@ -28,14 +29,19 @@ from pyalluxio.client.ownership import owner, slot_of
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, DeadlineExceeded
 from pyalluxio.wire.blocks.read_frames import (
+    ASKS_STORAGE,
+    CHECKS,
     DATA_BYTES_MAX,
+    FETCHES,
     HAS_RANGE,
     HAS_REPLICAS,
+    IS_FETCHED,
     KEEPS_ACCESS_TIME,
     NO_CACHE,
     ONLY_WHOLE,
     PATH,
     REQUEST,
+    STORAGE_WAIT_S,
 )
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -71,6 +77,7 @@ class Context(Protocol):
     clock: Callable[[], float]
     chance: random.Random
     workers_known: list[WorkerInfo]
+    only_workers: frozenset[str]
 
     @property
     def settings(self) -> Settings: ...
@@ -120,13 +127,15 @@ class Hit:
     length  of the file
     stamp   changes with the status
     data    the range; None if it has to be read from the open file
+    is_fetched  the file has just come from its bucket
     """
 
-    __slots__ = ("_status", "data", "length", "stamp")
+    __slots__ = ("_status", "data", "is_fetched", "length", "stamp")
 
     def __init__(self, length: int, stamp: int, status: _Status) -> None:
         self.length, self.stamp, self._status = length, stamp, status
         self.data: bytes | None = None
+        self.is_fetched = False
 
     @property
     def message(self) -> Any:
@@ -177,6 +186,10 @@ class Hits:
             await self.follow_workers()
         if not (self._holders and settings.uses_leases and -OFFSET_MAX < offset < OFFSET_MAX):
             return None
+        if settings.workers_check:
+            flags |= CHECKS
+        if not settings.workers_fetch or context.only_workers:
+            flags &= ~FETCHES
         if not settings.update_access_time:
             flags |= KEEPS_ACCESS_TIME
         if (read_type := read_type or settings.defaults.read_type) == "NO_CACHE":
@@ -188,7 +201,11 @@ class Hits:
         route = self._routes.get(slot := slot_of(path.encode())) or await self._route_of(slot)
         if length and status is not _NO_STATUS and status.is_hot(now_s):
             holder = await self._holder_of(status, offset)
-            if holder and holder != route and (hit := await self._ask(holder, path, status, flags, offset, length)):
+            if (
+                holder
+                and holder != route
+                and (hit := await self._ask(holder, path, status, flags & ~FETCHES, offset, length))
+            ):
                 return hit
         return None if route is None else await self._ask(route, path, status, flags, offset, length)
 
@@ -208,11 +225,15 @@ class Hits:
             await link.ask(REQUEST.pack(PATH, flags, 0, len(name), status.stamp, offset, length) + name)
             is_hit = await link.next_frame()
             silent.hit_count += 1
+            if link.marks & ASKS_STORAGE:
+                link.timeout_s, link.when_late = STORAGE_WAIT_S + TIMEOUT_S, partial(self._watch_cold, path, address)
+                is_hit = await link.next_frame()
             if not is_hit:
                 return None
             if link.stamp != status.stamp:
                 status = self._keep(path, _Status(link.stamp, link.text)) if link.text else _NO_STATUS
             hit = Hit(link.file_bytes, link.stamp, status)
+            hit.is_fetched = link.marks & IS_FETCHED != 0
             if link.marks & HAS_RANGE:
                 status.has_replicas = bool(link.marks & HAS_REPLICAS)
                 hit.data = await link.whole_frame()
@@ -311,6 +332,10 @@ class Hits:
 
     def _watch(self, path: str, address: WorkerAddress) -> AbstractContextManager[object]:
         return self._context.silent.leaving(path, address, TIMEOUT_S, "path").after(LATE_S)
+
+    def _watch_cold(self, path: str, address: WorkerAddress) -> AbstractContextManager[object]:
+        timeout_s, leaving = STORAGE_WAIT_S + TIMEOUT_S, self._context.silent.leaving
+        return leaving(path, address, timeout_s, "looked up", SMALL_BLOCK_BYTES_MAX, is_cold=True).after(LATE_S)
 
     async def _link_to(self, route: _Route, path: str) -> ReadLink | None:
         """Return a link, after a login if necessary; None if the worker fails, or has failed before."""

@@ -34,7 +34,7 @@ from pyalluxio.errors import (
     NotDirectory,
     NotFound,
 )
-from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, ONLY_WHOLE, OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import DATA_BYTES_MAX, FETCHES, ONLY_WHOLE, OPENS, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import SMALL_BLOCK_BYTES_MAX
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 from pyalluxio.wire.gen import journal_file_pb2
@@ -666,9 +666,16 @@ class PathCalls:
             if not (is_checked or status.is_directory or status.is_readable_by_all):
                 await on_loop(context.loop)
                 await self.check_access(status.path, "r--")
-        elif prefetched is None or not prefetched.workers:
-            flags, length = (0, DATA_BYTES_MAX) if is_whole else (WITH_STATUS, SMALL_BLOCK_BYTES_MAX)
-            hit = await context.hits.look_up(path, flags | OPENS | ONLY_WHOLE, 0, length, kind)
+        else:
+            flags, length = (
+                (ONLY_WHOLE, DATA_BYTES_MAX) if is_whole else (ONLY_WHOLE | WITH_STATUS, SMALL_BLOCK_BYTES_MAX)
+            )
+            if prefetched is not None and prefetched.workers:  # its reader takes it from these
+                flags, length = WITH_STATUS, 0
+            hit = await context.hits.look_up(path, flags | OPENS | FETCHES, 0, length, kind)
+            if hit is not None and hit.is_fetched and hit.data is not None:
+                await on_loop(context.loop)
+                self.prefetcher.looked_up(kind)
             if hit is not None and hit.data is not None and (is_whole or takes_hit):
                 return hit if takes_hit else hit.data
             if hit is not None:

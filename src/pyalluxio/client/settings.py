@@ -56,6 +56,9 @@ class Settings:
     sync_interval_ms: int = -1
     # A lease does not stand for a comparison with the under storage.
     uses_leases: bool = True
+    # Whether a worker may ask the bucket in place of the leader. It knows none of this client's options for that.
+    workers_check: bool = False
+    workers_fetch: bool = False
     target_media: str = ""
 
     @classmethod
@@ -65,6 +68,8 @@ class Settings:
         chance, defaults = random.Random(), Defaults.of(conf)
         sync_interval_ms = conf.duration_ms("alluxio.user.file.metadata.sync.interval")
 
+        read_policy = policy_of(conf, READ_POLICY, chance)
+        goes_by_age = sync_interval_ms < -1 and defaults.load_metadata_type == "ONCE"
         block_read_ms = conf.duration_ms(BLOCK_READ_DURATION)
 
         def seconds(key: str) -> float:
@@ -78,7 +83,7 @@ class Settings:
             short_circuit_preferred=conf.boolean("alluxio.user.short.circuit.preferred"),
             passive_cache=conf.boolean("alluxio.user.file.passive.cache.enabled"),
             write_policy=policy_of(conf, "alluxio.user.block.write.location.policy.class", chance),
-            ufs_read_policy=policy_of(conf, READ_POLICY, chance),
+            ufs_read_policy=read_policy,
             reader_chunk_bytes=conf.size_bytes("alluxio.user.streaming.reader.chunk.size.bytes"),
             writer_chunk_bytes=conf.size_bytes("alluxio.user.streaming.writer.chunk.size.bytes"),
             reserve_bytes=conf.size_bytes("alluxio.user.file.reserved.bytes"),
@@ -102,6 +107,8 @@ class Settings:
             access_precision_ms=conf.duration_ms("alluxio.master.file.access.time.update.precision"),
             sync_interval_ms=sync_interval_ms,
             uses_leases=sync_interval_ms < 0 and defaults.load_metadata_type != "ALWAYS",
+            workers_check=goes_by_age,
+            workers_fetch=goes_by_age and defaults.ttl_ms < 0 and type(read_policy) is Owner,
             target_media=conf.text_or_none("alluxio.user.file.target.media") or "",
         )
 

@@ -22,6 +22,7 @@ from pyalluxio.wire.server.handlers import handlers_of
 from pyalluxio.wire.server.server import ASYNCIO, Server
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
+from pyalluxio.worker.leases.renewals import Renewals
 from pyalluxio.worker.leases.table import LeaseTable
 from pyalluxio.worker.metrics import WorkerMetrics
 from pyalluxio.worker.rpc.cache_requests import CacheRequests
@@ -210,7 +211,7 @@ async def running_worker(
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []
     leases = leases or LeaseTable()
-    hits = SharedHits(blocks, reads, metrics, leases, guard)
+    hits = SharedHits(blocks, reads, metrics, leases, guard, Renewals(leases, None))
     replies, counting = hits.replies, asyncio.create_task(hits.counter.run())
     if is_lent:
         lender = Lender(handlers, reads, service.writes, mistakes.append, guard=guard, hits=hits)

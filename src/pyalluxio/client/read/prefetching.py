@@ -29,7 +29,7 @@ from pyalluxio.client import options
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
 from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
-from pyalluxio.wire.blocks.read_frames import WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import FETCHES, IS_AHEAD, WITH_ATTRIBUTES, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, SMALL_BLOCK_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -326,21 +326,27 @@ class Prefetcher:
         from pyalluxio.client.read.file_sources import FileSources
 
         context = self._context
-        hit = await context.hits.look_up(file.path, WITH_STATUS)
+        # The lookup of a new file may bring its content, which waits only seconds for a share of the budget.
+        has_room = (
+            self._is_sending_due or not self._over_budget
+        ) and self._used_bytes + LOOKUPS_MAX * SMALL_BLOCK_BYTES_MAX < self._budget_bytes
+        flags = WITH_STATUS | IS_AHEAD | (FETCHES if has_room else 0)
+        hit = await context.hits.look_up(file.path, flags | (WITH_ATTRIBUTES if self.wants_object_attributes else 0))
         if hit is not None and all(block.blockInfo.locations for block in hit.message.fileBlockInfos):
             return {}
-        # As an open, so that the master checks the permission; but the file has not been accessed yet.
-        wanted = options.get_status(context.defaults_at(file.path), for_reading=True, update_timestamps=False)
-        # The lookup of a new file may bring its content, which waits only seconds for a share of the budget.
-        has_room = not self._over_budget and self._used_bytes + LOOKUPS_MAX * SMALL_BLOCK_BYTES_MAX < self._budget_bytes
-        wanted.willRead, wanted.readsWhole = has_room and context.reads_at_owners(file.path), True
-        if self.wants_object_attributes:
-            wanted.withObjectAttributes = True
-        status = await context.master.get_status(file.path, wanted)
+        status = hit.status if hit is not None and hit.is_fetched else await self._from_leader(file.path, has_room)
         is_small = status.length <= min(AHEAD_BLOCK_BYTES_MAX, self._budget_bytes)
         if status.is_directory or not (status.is_completed and status.is_persisted and is_small):
             return {}
         return await FileSources(context, status, file.read_type).cold_requests([range(status.length)])
+
+    async def _from_leader(self, path: str, will_read: bool) -> FileInfo:
+        # As an open, so that the master checks the permission; but the file has not been accessed yet.
+        wanted = options.get_status(self._context.defaults_at(path), for_reading=True, update_timestamps=False)
+        wanted.willRead, wanted.readsWhole = will_read and self._context.reads_at_owners(path), True
+        if self.wants_object_attributes:
+            wanted.withObjectAttributes = True
+        return await self._context.master.get_status(path, wanted)
 
     def _send_soon(self) -> None:
         """Send hints after this turn of the event loop, in which more statuses may arrive."""

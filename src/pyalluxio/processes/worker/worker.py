@@ -275,7 +275,7 @@ async def _serve(conf: Configuration) -> None:
         versions = ServiceVersionService({"BLOCK_WORKER_CLIENT_SERVICE"})
         handlers = [*own_handlers, *handlers_of(VERSION_SERVICE, versions, authenticated=False)]
         port = Port(conf.integer("alluxio.worker.rpc.port"), process_count > 1, tls)
-        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None)
+        hits = SharedHits(blocks, service.reads, metrics, leases, access.guard if access else None, renewals)
         on_exit.callback(hits.close)
         server = await _listen(conf, port, handlers, groups, verifier, times)
         hits.serve_links(server)
@@ -320,6 +320,7 @@ async def _serve(conf: Configuration) -> None:
         await _all_of(
             pool.watch(),
             hits.counter.run(),
+            hits.open_trees.run(),
             reporting.run(),
             pins.run(),
             renewals.run(lambda: reporting.worker_id),

@@ -22,6 +22,7 @@ from pyalluxio.proxy.s3.request import Request
 from pyalluxio.ufs.attributes import KEPT_HEADERS, OF_OBJECT, is_header_value
 from pyalluxio.wire.blocks.read_frames import (
     DATA_BYTES_MAX,
+    FETCHES,
     KEEPS_ACCESS_TIME,
     ONLY_WHOLE,
     OPENS,
@@ -50,7 +51,10 @@ async def get(request: Request) -> None:
         flags, offset, length = _question(exchange.headers, asked) if will_read else (0, 0, 0)
         flags |= WITH_STATUS | WITH_ATTRIBUTES if request.settings.reads_attributes else WITH_STATUS
         hit = await request.fs.context.hits.look_up(path, flags, offset, length)
-        if hit is not None and hit.data is not None:
+        if hit is not None and hit.data is not None and hit.is_fetched:
+            request.fs.prefetcher.opening(path, read_type := request.fs.context.defaults_at(path).read_type)
+            request.fs.prefetcher.looked_up(read_type)
+        elif hit is not None and hit.data is not None:
             request.fs.prefetcher.order.add_open(path)  # the next objects may not be cached
     attempts_left = ATTEMPTS_MAX
     while True:
@@ -69,8 +73,8 @@ def _question(headers: Mapping[str, str], asked: AskedRange | None) -> tuple[int
     if not _REVALIDATIONS.isdisjoint(headers):
         return flags, 0, 0
     if length <= DATA_BYTES_MAX:
-        return flags, offset, length
-    return flags | ONLY_WHOLE, 0, 0 if offset else DATA_BYTES_MAX
+        return flags | FETCHES, offset, length
+    return (flags, 0, 0) if offset else (flags | FETCHES | ONLY_WHOLE, 0, DATA_BYTES_MAX)
 
 
 async def _send(request: Request, version: Hit | FileInfo, asked: AskedRange | None) -> None:

@@ -6,6 +6,7 @@ Rule 2: everything else comes from the main process (`rpc/read_stream.py`), whic
 Rule 3: a reply that has to wait locks its block, so it is finished even if the file is deleted. Pages cannot be locked:
         a reader that rests on evicted ones is disconnected, since it holds their space.
 Rule 4: in secure mode the main process says until when a user may read a file. A long reply asks again after that.
+Rule 5: for a path whose status is too old, or that is not cached in an open tree, the main process asks the bucket.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ from pyalluxio.worker.disk.block_io import ReadFile, response_with
 from pyalluxio.worker.hits.cached_blocks import CachedBlock, CachedBlocks, NeedsDisk
 from pyalluxio.worker.hits.hit_log import HIT, SENT, HitLog
 from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.rpc.open_trees import Answer
 from pyalluxio.worker.rpc.read_stream import is_copy
 from pyalluxio.worker.rpc.sending import FileRange, Source, check_request
 
@@ -46,6 +48,7 @@ RECHECK_S = 1.0
 LINGER_S: Final = 0.01
 
 _MISS: Final = frames.refusal(frames.MISS)
+_ASKS_STORAGE: Final = frames.head(frames.ASKS_STORAGE)
 _EMPTY: Final = frames.head(LAST)
 
 # What the first frame for a path has besides its data: marks, status, length of the file, stamp.
@@ -58,6 +61,9 @@ class MainProcess(Protocol):
 
     def opened(self, call: Call, request: Any, *, finishes: bool = True) -> AbstractAsyncContextManager[Source]:
         """Check a ReadRequest, and give its source. finishes  the caller is going to call its `finish`"""
+
+    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
+        """Return the answer to a PATH for a file that it has fetched; None: the table has any other result."""
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         """Return until when, by `time.monotonic`, a caller may read a block. Raises PermissionDenied, NotFound."""
@@ -135,6 +141,8 @@ class Replies:
         if (file := self._leases.find(path, link.identity, flags)) is None:
             link.send(_MISS)
             return None
+        if isinstance(file, tuple):
+            return self._answer_from_storage(link, flags, stamp, begin, length, path)
         file_bytes, block_size = file.length, file.block_size
         status = b"" if stamp == file.stamp else file.status
         if begin < 0:
@@ -274,6 +282,19 @@ class Replies:
         self._log.end(number)
 
     # --- other bytes ------------------------------------------------------------------------------------------------
+
+    async def _answer_from_storage(
+        self, link: ReadLink, flags: int, stamp: int, begin: int, length: int, path: bytes
+    ) -> None:
+        link.send(_ASKS_STORAGE)
+        if (answer := await self._main.ask_storage(link.call, path, flags, begin, length)) is None:
+            if rest := self._answer_path(link, flags & ~(frames.CHECKS | frames.FETCHES), stamp, begin, length, path):
+                await rest
+            return
+        marks, data = LAST | frames.IS_FETCHED | (0 if answer.data is None else HAS_RANGE), answer.data or b""
+        sums = frames.HEAD.unpack(frames.head_for(data))[frames.FIRST_SUM :]
+        about = answer.status, answer.length, answer.stamp
+        link.send(frames.head(marks, len(data), min(len(data), SPAN_BYTES), sums, *about), data)
 
     async def _send_from_main(self, link: ReadLink, request: Any) -> None:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""

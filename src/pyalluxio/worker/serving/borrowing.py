@@ -21,6 +21,7 @@ from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.worker.disk.block_io import ReadFile, despite_full_disk, failed, write_all
 from pyalluxio.worker.disk.disk import Disk
 from pyalluxio.worker.hits.replies import Replies
+from pyalluxio.worker.rpc.open_trees import Answer
 from pyalluxio.worker.rpc.receiving import Target, first_command, receive_block
 from pyalluxio.worker.rpc.sending import FileRange, Source, send_block
 from pyalluxio.worker.rpc.stream_calls import SERVICE, for_stream
@@ -82,6 +83,10 @@ class Borrower:
                 file.close()
                 exchange.post(packed((source.sent_bytes,)))
                 exchange.close(cancels=False)
+
+    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
+        fields = unpacked(await self._ask(messages.PATH, packed((subject, flags, begin, length)), call))
+        return Answer(*fields) if fields else None
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         return float(unpacked(await self._ask(messages.RIGHT, packed((block_id, grant)), call))[0])

@@ -9,6 +9,7 @@ Links go to the processes in turn. One that is stuck, or stops, asks for no more
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections import deque
 from collections.abc import AsyncIterator
@@ -19,6 +20,7 @@ from typing import Any
 from pyalluxio.errors import Unavailable
 from pyalluxio.ids import BlockId
 from pyalluxio.wire.auth.sasl import ANONYMOUS
+from pyalluxio.wire.blocks.read_frames import IS_AHEAD, STORAGE_WAIT_S
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.server.read_port import ReadPort
 from pyalluxio.wire.server.server import Server
@@ -29,8 +31,11 @@ from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.hits.cached_blocks import CachedBlocks, Folder, folders_of
 from pyalluxio.worker.hits.hit_log import HitCounter, HitLog
 from pyalluxio.worker.hits.replies import MainProcess, Replies
-from pyalluxio.worker.leases.table import LeaseTable
+from pyalluxio.worker.leases.checks import Checks
+from pyalluxio.worker.leases.renewals import Renewals
+from pyalluxio.worker.leases.table import Expired, LeaseTable, Uncached
 from pyalluxio.worker.metrics import WorkerMetrics
+from pyalluxio.worker.rpc.open_trees import Answer, OpenTrees
 from pyalluxio.worker.rpc.read_stream import ReadStreams
 from pyalluxio.worker.rpc.sending import Source
 from pyalluxio.worker.serving import messages
@@ -42,15 +47,24 @@ LINKS_AHEAD = 16
 
 
 class SharedHits:
-    """The main process's side, and the `MainProcess` of its own replies. Run its `counter`, and close it."""
+    """The main process's side, and the `MainProcess` of its own replies. Run its parts, and close it."""
 
     def __init__(
-        self, blocks: LocalBlocks, reads: ReadStreams, metrics: WorkerMetrics, leases: LeaseTable, guard: Guard | None
+        self,
+        blocks: LocalBlocks,
+        reads: ReadStreams,
+        metrics: WorkerMetrics,
+        leases: LeaseTable,
+        guard: Guard | None,
+        renewals: Renewals,
     ) -> None:
         self.counter = HitCounter(blocks, reads, metrics)
         self._blocks = blocks
         self._reads = reads
         self._guard = guard
+        self._leases = leases
+        self._checks = Checks(renewals, reads.fetches)
+        self.open_trees = OpenTrees(leases, renewals, reads)
         self._folders = folders_of(blocks)
         self._on_close = ExitStack()
         log = HitLog(self._on_close.enter_context(self.counter.new_log()))
@@ -101,6 +115,16 @@ class SharedHits:
             await self._guard.check_read(request, call.identity)
         async with self._reads.opened(request) as source:
             yield source
+
+    async def ask_storage(self, call: Call, subject: bytes, flags: int, begin: int, length: int) -> Answer | None:
+        file = self._leases.find(subject, call.identity, flags)
+        if isinstance(file, Expired):
+            await self._checks.check(file, has_reader=not flags & IS_AHEAD)
+        elif isinstance(file, Uncached):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STORAGE_WAIT_S):
+                    return await self.open_trees.read(file, call.identity, flags, begin, length)
+        return None
 
     async def right_until_s(self, call: Call, block_id: int, grant: bytes) -> float:
         assert self._guard is not None, "only secure mode has rights"

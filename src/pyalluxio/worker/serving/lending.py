@@ -65,7 +65,7 @@ class Lender:
         else:
             current_request.set(None if subject == messages.UPKEEP else call)
             work: Awaitable[None] = self._carry_out(subject, call, exchange, upkeep)
-            if subject in (messages.READ, messages.PART, messages.WRITE, messages.MEND, messages.RIGHT):
+            if subject in (messages.READ, messages.PART, messages.PATH, messages.WRITE, messages.MEND, messages.RIGHT):
                 work = self._dispatcher.in_turns(subject, call, work)
             await self._dispatcher.run(subject, subject, work, stream.end)
 
@@ -77,6 +77,8 @@ class Lender:
             await self._read(exchange, call, finishes=subject == messages.READ)
         elif subject == messages.RIGHT and self._hits is not None:
             exchange.post(packed((await self._hits.right_until_s(call, *unpacked(await _next(exchange))),)))
+        elif subject == messages.PATH and self._hits is not None:
+            exchange.post(packed(await self._hits.ask_storage(call, *unpacked(await _next(exchange))) or ()))
         elif subject == messages.HITS and self._hits is not None:
             await self._hits.share(exchange)
         elif subject == messages.WRITE:

@@ -4,6 +4,7 @@
                                    or ReadResponse …           S may end early
     PART     a READ that does not wait for the commit of its block
     RIGHT    S: block id, grant    M: until when the caller may read it
+    PATH     S: its request        M: an Answer, or nothing
     HITS     see `hit_sharing`
     WRITE    S: command            M: LentFile + descriptor    S: RESERVE  M: bytes reserved  …  S: COMMIT or DISCARD
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
@@ -24,7 +25,7 @@ from pyalluxio.obs.request_id import HEADER
 from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.server.handlers import Call
 
-READ, PART, WRITE, UPKEEP = "read", "part", "write", "upkeep"
+READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
 LOGIN, WHO, MEND, RIGHT, HITS = "login", "who", "mend", "right", "hits"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 

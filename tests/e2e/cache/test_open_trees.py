@@ -1,0 +1,233 @@
+"""Workers fetch and revalidate small files by themselves: real processes in secure mode, in front of a bucket."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+import pytest
+
+from pyalluxio.client import FileSystem
+from pyalluxio.errors import NotFound, PermissionDenied
+from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
+from tests.support.e2e import secure
+from tests.support.e2e.bucket_front import Front
+from tests.support.e2e.worker_processes import calls, metric, until_serving
+from tests.support.storage.odd_service import odd_service, s3_error
+from tests.support.storage.s3_server import s3_server
+from tests.support.waiting import wait_until
+
+REMOTE = {
+    "alluxio.user.hedging.enabled": "false",  # a busy machine would cause further requests
+    "alluxio.user.short.circuit.enabled": "false",
+    "alluxio.user.hostname": "client.invalid",
+}
+AGE = "alluxio.underfs.metadata.max.age"
+
+
+def backdated(request, answer):
+    """Objects are years old, unless their key says otherwise."""
+    if "young" in request.path:
+        return answer
+    old = {name: "Wed, 01 Jan 2020 00:00:00 GMT" for name in answer.headers if name.lower() == "last-modified"}
+    body = re.sub(rb"<LastModified>.{19}", b"<LastModified>2020-01-01T00:00:00", answer.body)
+    return replace(answer, headers={**answer.headers, **old}, body=body)
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("open-trees")
+    with (
+        s3_server() as service,
+        odd_service(service.endpoint) as aged,
+        secure.running(folder, worker={"alluxio.worker.serving.processes": "2"}) as site,
+        FileSystem(properties=site.certified("root") | REMOTE) as root,
+        FileSystem(properties=site.certified("ann") | REMOTE) as ann,
+    ):
+        aged.change(lambda request: request.method in ("GET", "HEAD"), backdated)
+        until_serving(site.cluster.worker, 1)
+        with odd_service(aged.endpoint) as recorder:
+            yield site, service, recorder, root, ann
+
+
+class Tree(Front):
+    """The folder `set` in a bucket of its own, which all users may read."""
+
+    def __init__(self, shared, **properties):
+        self.site, service, recorder, root, self.ann = shared
+        super().__init__(service, recorder, self.site.cluster, root, None, service.new_bucket())
+        self.top, self._numbers = f"/{self.name}/set", itertools.count()
+        properties |= {
+            "alluxio.underfs.s3.endpoint": recorder.endpoint,
+            "alluxio.underfs.object.store.hedging.enabled": "false",
+        }
+        root.mount(f"/{self.name}", f"s3://{self.name}/", shared=True, properties=service.options | properties)
+
+    def put(self, name="", content=b"stored"):
+        name = name or f"{next(self._numbers) * 7919 % 1009}/file"
+        self.service.put(self.name, f"set/{name}", content)
+        return f"{self.top}/{name}"
+
+    def at_worker(self, path, fs=None):
+        fs = fs or self.ann
+        hit = fs._run(fs._core.context.hits.look_up(path, FETCHES | ONLY_WHOLE, 0, 100))
+        return hit and hit.data
+
+    def open(self):
+        for _ in range(32):
+            self.ann.read_bytes(self.put())
+        wait_until(lambda: self.at_worker(path := self.put()) or not self.ann.read_bytes(path), what="an open tree")
+        self.requests()
+
+    def until_cached(self, paths):
+        def is_cached(path):
+            return self.fs.exists(path, load_metadata_type="NEVER") and self.fs.get_status(path).in_alluxio_percentage
+
+        wait_until(lambda: all(map(is_cached, paths)), what="cached files")
+
+    def of_objects(self):
+        return Counter(method for request in self.requests() if (method := request.split()[0]) != "LIST")
+
+
+@pytest.fixture(scope="module")
+def tree(shared):
+    """It stays open, with some files in it that differ from their objects."""
+    tree = Tree(shared)
+    tree.fs.set_attribute(tree.put("private"), mode=0o600)
+    tree.put("closed/known")
+    tree.put("output/part")
+    tree.fs.set_attribute(f"{tree.top}/closed", mode=0o700)
+    tree.put("inherits/known")
+    tree.fs.set_acl(f"{tree.top}/inherits", "MODIFY", ["default:user:ann:---"])
+    options = {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": 3_600_000}
+    tree.fs.write_bytes(tree.put("newer"), b"written", overwrite=True, **options)
+    tree.fs.mount(f"{tree.top}/mounted", f"s3://{tree.service.new_bucket()}/", properties=tree.service.options)
+    tree.open()
+    return tree
+
+
+@pytest.mark.parametrize("way", ["read_bytes", "open", "announced"])
+def test_new_files_take_one_request_and_no_call_of_their_own(tree, way):
+    """The leader would limit the misses of the whole cluster, or the files would not be cached."""
+    paths, fs, master = [tree.put() for _ in range(40)], tree.ann, tree.servers.master
+
+    def read(path):
+        if way != "open":
+            return fs.read_bytes(path)
+        with fs.open_file(path) as file:
+            assert file.status.has_id
+            return file.read()
+
+    tree.requests()
+    before, adopted = calls(master), metric(master, "Master_AdoptedObjects")
+    with fs.prefetch(paths if way == "announced" else ()), ThreadPoolExecutor(8) as threads:
+        assert set(threads.map(read, paths)) == {b"stored"}
+    wait_until(lambda: metric(master, "Master_AdoptedObjects") >= adopted + len(paths))
+    counted = calls(master) - before
+    if way != "announced":  # a file that is cached ahead has no lease for a moment
+        assert not counted.keys() & {"GetStatus", "Authorize", "CommitBlock"}, counted
+    assert counted["AdoptObjects"] <= len(paths) / (4 if way == "read_bytes" else 1)
+    tree.until_cached(paths)
+    assert set(map(read, paths)) == {b"stored"}
+    assert tree.of_objects() == {"GET": len(paths)}
+    assert tree.fs.get_status(paths[0]).last_access_time_ms > 1.7e12 or way == "announced"
+
+
+def test_the_namespace_wins_over_the_bucket(tree):
+    """A user would read what is closed to it, or a version that was replaced."""
+    for path in (f"{tree.top}/private", *map(tree.put, ("closed/new", "inherits/new", "mounted/hidden"))):
+        with pytest.raises(PermissionDenied):
+            tree.ann.read_bytes(path)
+    assert tree.ann.read_bytes(f"{tree.top}/newer") == b"written"
+    tree.service.put(tree.name, "outside", b"secret")
+    for name in ("../outside", "closed//new", "./private", "x/../private", "private/"):
+        assert tree.at_worker(f"{tree.top}/{name}") is None
+    assert tree.at_worker(tree.put("file.alluxio.0x0123456789ABCDEF.tmp")) is None
+    token = tree.site.token("ann", paths=[f"{tree.top}/allowed"])
+    with FileSystem(properties=tree.site.with_token(token.secret) | REMOTE) as limited:
+        wait_until(lambda: tree.at_worker(tree.put("allowed/file"), limited))
+        assert tree.at_worker(tree.put(), limited) is None
+
+
+def test_a_listing_has_a_young_file_that_was_read(tree):
+    """A job would see `_SUCCESS`, and then a listing without it."""
+    assert len(tree.fs.list_status(f"{tree.top}/output", with_ids=False)) == 1
+    assert tree.at_worker(tree.put("output/young")) == b"stored"
+    assert len(tree.fs.list_status(f"{tree.top}/output", with_ids=False)) == 2
+
+
+def test_a_reader_by_block_joins_a_fetch_by_path(tree):
+    """Official and older clients would have the file fetched again."""
+    path = tree.put()
+    tree.requests()
+    assert tree.at_worker(path) == b"stored"
+    with tree.ann.open_file(path, status=tree.ann.get_status(path, confirm_absence=True)) as file:
+        assert file.read() == b"stored"
+    assert tree.of_objects()["GET"] == 1
+
+
+@pytest.mark.parametrize("change", ["chmod", "chmod above", "create", "rename into", "delete"])
+def test_a_change_closes_the_tree_first(shared, change):
+    """A request under way would deliver a private file, or bring a deleted one back."""
+    tree, has_arrived, may_go_on = Tree(shared), threading.Event(), threading.Event()
+    fs, path, source = tree.fs, f"{tree.top}/file", f"/{tree.name}/source"
+    fs.write_bytes(source, b"secret", mode=0o600, write_type="THROUGH")
+    if change not in ("create", "rename into"):
+        tree.put("file")
+    tree.open()
+
+    def late(request):
+        early = tree.recorder.forwarded(request)
+        has_arrived.set()
+        assert may_go_on.wait(30)
+        return early if change == "delete" else tree.recorder.forwarded(request)
+
+    tree.recorder.serve(lambda request: request.path == path, late, times=1)
+    with ThreadPoolExecutor(1) as thread:
+        reading = thread.submit(tree.ann.read_bytes, path)
+        assert has_arrived.wait(30)
+        {
+            "chmod": lambda: fs.set_attribute(path, mode=0o600),
+            "chmod above": lambda: fs.set_attribute(f"/{tree.name}", mode=0o700),
+            "create": lambda: fs.write_bytes(path, b"secret", mode=0o600, write_type="THROUGH"),
+            "rename into": lambda: fs.rename(source, path),
+            "delete": lambda: fs.delete(path),
+        }[change]()
+        may_go_on.set()
+        assert isinstance(reading.exception(), NotFound if change == "delete" else PermissionDenied)
+    assert tree.at_worker(path) is None
+
+
+def test_missing_and_large_files_go_back_to_the_leader(shared):
+    """Each missing chunk of a sparse array would cost a request."""
+    tree = Tree(shared)
+    tree.open()
+    assert tree.ann.read_bytes(tree.put("large", bytes(2 << 20))) == bytes(2 << 20)
+    tree.requests()
+    assert not any(tree.at_worker(f"{tree.top}/missing{number}") for number in range(20))
+    assert tree.of_objects() == {"GET": 3}
+
+
+def test_workers_revalidate(shared):
+    """Each file of an epoch would cost the leader a request; or an old version would stay, or an outage stop hits."""
+    tree, master = Tree(shared, **{AGE: "2s"}), shared[0].cluster.master
+    same, replaced, deleted, *_ = paths = [tree.put() for _ in range(6)]
+    wait_until(lambda: all(map(tree.ann.read_bytes, paths)) and all(map(tree.at_worker, paths)), what="leases")
+    end_s = time.monotonic() + 2
+    wait_until(lambda: time.monotonic() > end_s, what="the maximum age")
+    tree.put(replaced.removeprefix(f"{tree.top}/"), b"STORED")
+    tree.service.client.delete_object(Bucket=tree.name, Key=deleted.split("/", 2)[2])
+    before, _ = calls(master), tree.requests()
+    with ThreadPoolExecutor(4) as threads:
+        assert set(threads.map(tree.ann.read_bytes, [same] * 8)) == {b"stored"}
+    assert (tree.of_objects(), (calls(master) - before)["GetStatus"]) == ({"HEAD": 1}, 0)
+    assert tree.ann.read_bytes(replaced) == b"STORED"
+    with pytest.raises(NotFound):
+        tree.ann.read_bytes(deleted)
+    tree.recorder.answer(lambda request: request.path.startswith(f"/{tree.name}"), s3_error(503, "ServiceUnavailable"))
+    assert [tree.ann.read_bytes(path) for path in paths[3:]] == [b"stored"] * 3
