@@ -9,12 +9,14 @@ storage. These also count by user and file, which masters turn into hits and byt
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from itertools import zip_longest
 
 from pyalluxio.ids import SEQUENCE_MAX
-from pyalluxio.obs.read_counts import SIZE_FACTORS, Kind, ReadCounts
+from pyalluxio.obs.read_counts import SIZE_FACTORS, TO_CACHE, TO_STORAGE, Kind, ReadCounts
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.ufs.limits import REQUESTS
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 from pyalluxio.wire.gen import cache_use_pb2 as pb
 from pyalluxio.worker.store import BlockStore
@@ -97,6 +99,7 @@ class WorkerMetrics:
         # Blocks whose files clients access directly, and blocks that are being cached in the background.
         self.active_local = 0
         self.active_caching = 0
+        self.received_block_bytes = 0  # of the blocks that clients have sent and committed
         self._counters: dict[Key, int] = {}
         self._reports: list[ReportedCounters] = []
         self.reads = ReadCounts()  # those that no `ReportedCounters` has yet
@@ -184,9 +187,14 @@ class WorkerMetrics:
 
     def open_reports(self) -> ReportedCounters:
         """Return a new record of the values reported to one master."""
-        reports = ReportedCounters(self._counters, self._hand_out)
+        reports = ReportedCounters(self._counters, self._hand_out, self._traffic)
         self._reports.append(reports)
         return reports
+
+    def _traffic(self) -> Counter[str]:
+        cached_bytes = self.received_block_bytes + self._counters.get((BYTES_WRITTEN_DIRECT, ""), 0)
+        stored_bytes = sum(count for (name, _), count in self._counters.items() if name == BYTES_WRITTEN_PER_UFS)
+        return Counter({TO_CACHE: cached_bytes, TO_STORAGE: stored_bytes, **REQUESTS})
 
     def close_reports(self, reports: ReportedCounters) -> None:
         self._reports.remove(reports)
@@ -213,10 +221,13 @@ class WorkerMetrics:
 class ReportedCounters:
     """The values of the cluster-wide counters that were reported to one master."""
 
-    def __init__(self, counters: Mapping[Key, int], collect_reads: Callable[[], None]) -> None:
+    def __init__(
+        self, counters: Mapping[Key, int], collect_reads: Callable[[], None], traffic: Callable[[], Counter[str]]
+    ) -> None:
         self._counters = counters
         self._reported: dict[Key, int] = {}
         self._collect_reads = collect_reads
+        self._traffic, self._batched_traffic = traffic, traffic()
         self._reads = ReadCounts()
         self._simulated: list[float] = []  # see `MissCurve.take`
         self._batch: pb.ReadBatch | None = None  # sent, and not acknowledged
@@ -232,10 +243,12 @@ class ReportedCounters:
         if self._batch is not None:
             return self._batch
         self._collect_reads()
-        if not self._reads.row_count and not self._simulated:
+        before, self._batched_traffic = self._batched_traffic, self._traffic()
+        traffic = self._batched_traffic - before
+        if not (self._reads.row_count or self._simulated or traffic):
             return pb.ReadBatch()
         self._batch_count += 1
-        self._batch = batch = pb.ReadBatch(number=self._batch_count)
+        self._batch = batch = pb.ReadBatch(number=self._batch_count, traffic=traffic)
         self._reads.thin(min(self.rows_max, BATCH_ROWS_MAX))
         for user, kind, files in self._reads:
             batch.files.add(user=user, kind=kind, fileIds=files, counts=files.values())

@@ -86,7 +86,7 @@ WAYS: dict[str, tuple[Callable[[FileSystem, list[str]], None], bool, int, tuple[
 }
 FOLDERS = {name: Folder(name, COUNT, size) for name, (_, _, size, _) in WAYS.items()}
 FOLDERS["unlisted"] = Folder("unlisted", 1, LARGE)
-FOLDERS |= {name: Folder(name, COUNT, SMALL) for name in ("official-true", "official-false", "aged")}
+FOLDERS |= {name: Folder(name, COUNT, SMALL) for name in ("official-true", "official-false", "aged", "counted")}
 
 
 @dataclass
@@ -169,21 +169,17 @@ def test_top_shows_a_file_that_is_still_open(site: Site) -> None:
 
 def test_writes_and_requests_are_counted_as_the_bucket_counts_them(site: Site) -> None:
     """An operator compares them with the bill."""
-    with generated_bucket([folder := Folder("new", COUNT, SMALL)]) as bucket:
-        site.admin.mount("/counted", bucket.address, read_only=True, properties=bucket.options | OPTIONS)
-        before = site.use()["traffic"]
-        bucket.counts(restart=True)
-        site.admin.get_status("/counted/new")
-        twice(site.admin, [f"/counted/{key}" for key in folder.names()])
-        with site.servers.file_system(**REMOTE) as far:
-            for number, (fs, length) in enumerate(
-                (fs, length) for fs in (site.admin, far) for length in (SMALL, LARGE)
-            ):
-                fs.write_bytes(f"/through{number}", bytes(length), write_type="CACHE_THROUGH")
-        counts = bucket.counts()
-        expected = {"GET": counts.reads, "HEAD": counts.heads, "LIST": counts.listings, "PUT": 0, "DELETE": 0}
-        expected |= dict.fromkeys(("toCache", "toStorage"), 2 * (SMALL + LARGE))
-        site.admin.unmount("/counted")
+    before = site.use()["traffic"]
+    site.bucket.counts(restart=True)
+    twice(site.admin, paths := [f"/b/{key}" for key in FOLDERS["counted"].names()])
+    site.admin.get_status(paths[0], sync_interval_ms=0)
+    site.admin.list_status("/b/counted")
+    with site.servers.file_system(**REMOTE) as far:
+        for number, (fs, length) in enumerate((fs, length) for fs in (site.admin, far) for length in (SMALL, LARGE)):
+            fs.write_bytes(f"/through{number}", bytes(length), write_type="CACHE_THROUGH")
+    counts = site.bucket.counts()
+    expected = {"GET": counts.reads, "HEAD": counts.heads, "LIST": counts.listings, "PUT": 0, "DELETE": 0}
+    expected |= dict.fromkeys(("toCache", "toStorage"), 2 * (SMALL + LARGE))
 
     def gained() -> dict[str, int]:
         return {name: count - before[name] for name, count in site.use()["traffic"].items()}

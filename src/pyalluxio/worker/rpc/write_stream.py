@@ -184,7 +184,9 @@ class WriteStreams:
     async def _open_block(self, command: Any, commit: Commit, *, may_wait: bool = True) -> NewBlock:
         block_id = BlockId(command.id)
         may_overflow = command.pin_on_create or command.type == pb.UFS_FALLBACK_BLOCK
-        target = NewBlock(self._blocks, commit, partial(self._overflow, command) if may_overflow else None)
+        target = NewBlock(
+            self._blocks, partial(self._counted, commit), partial(self._overflow, command) if may_overflow else None
+        )
         length = command.space_to_reserve if command.HasField("space_to_reserve") else RESERVE_BYTES_DEFAULT
         file_bytes = command.fileBytes if command.HasField("fileBytes") else None
         try:
@@ -216,6 +218,10 @@ class WriteStreams:
             await target.discard()
             raise
         return target
+
+    async def _counted(self, commit: Commit, block: Any) -> None:
+        await commit(block)
+        self._metrics.received_block_bytes += block.length_bytes
 
     async def _overflow(self, command: Any) -> OverflowedBlock | None:
         """Return the place of a block in the under storage; None if it must not go there."""
