@@ -26,6 +26,7 @@ FORGETFUL = {
     "alluxio.master.metastore.inode.budget": "1",
     "alluxio.master.metastore.inode.grace.period": "50ms",
     "alluxio.master.worker.connect.wait.time": "0",
+    "alluxio.user.file.readtype.default": "NO_CACHE",  # a cached file keeps its inode
 }
 FOLDERS = ["", "a/", "a/b/", "a/b/c/", "a-b/", "log/", "é f/"]
 KEYS = [folder + name for folder in FOLDERS for name in ("0.json", "1.json", "b.x")]

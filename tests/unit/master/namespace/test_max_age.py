@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
 from typing import Any
 
 import pytest
 
 from pyalluxio.errors import FileDoesNotExist, InvalidArgument, InvalidPath, StorageUnavailable
+from pyalluxio.master.forgetting.forgetting import BUDGET, GRACE
 from pyalluxio.master.master import StorePathConfiguration
 from pyalluxio.master.namespace.freshness.max_ages import LISTING_AGE, MAX_AGE, SYNC_INTERVAL
 from pyalluxio.master.namespace.sync import revalidation, tree_sync
+from pyalluxio.master.rpc.files.file_service import SERVICE
+from pyalluxio.master.rpc.files.used_paths import with_paths_in_use
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.gen.common_pb2 import Bits
+from pyalluxio.wire.server.handlers import handlers_of
 from tests.support.clocks import count_only_waiting
 from tests.support.master.listing_calls import batch, keys, length, tree_of
 from tests.support.master.master_harness import ASYNC_THROUGH, CACHE_THROUGH, Disk, Harness
@@ -45,11 +50,13 @@ async def set_for_path(master: Harness, path: str, properties: dict[str, str]) -
 NAMES = ("a", "a-1", "a-2", "a.b", "a0", "b", "c", "é")
 
 
+@pytest.mark.parametrize("forgets", [False, True], ids=["default", "forgetful"])
 @pytest.mark.parametrize("seed", range(rounds("PYALLUXIO_AGE_SEEDS", 12, 300)))
-async def test_every_form_of_status_and_listing_is_young_enough(seed: int, small_pages: int) -> None:
+async def test_every_form_of_status_and_listing_is_young_enough(seed: int, forgets: bool, small_pages: int) -> None:
     """Once the age has passed, each answer is the bucket's; before, each path is as it was within the age."""
     rng = random.Random(seed)
     properties, age_s = [({MAX_AGE: "0"}, 0), ({}, 60), ({LISTING_AGE: "3s", MAX_AGE: "3s"}, 3)][seed % 3]
+    properties |= {BUDGET: "1", GRACE: "0"} if forgets else {}
     is_sorted = seed % 4 != 3
     buckets = {at: MemoryBucket(page_keys=small_pages, is_sorted=is_sorted) for at in ("", "a1/")}
     history: list[tuple[int, dict[str, int]]] = []
@@ -70,9 +77,14 @@ async def test_every_form_of_status_and_listing_is_young_enough(seed: int, small
     for _ in range(150):
         change()
     async with buckets[""].disk(**properties).master() as master:
+        # As on a master's port: inodes are also forgotten in the background, but not within the reach of a call.
+        for handler in with_paths_in_use(handlers_of(SERVICE, master.service), master.master.metadata.in_use):
+            setattr(master.service, re.sub(r"\B([A-Z])", r"_\1", handler.method.name).lower(), handler.function)
         buckets[""].remove("a1")
         await master.mount("/a1", buckets["a1/"].uri)
         for _ in range(60):
+            for _ in range(rng.choice([0, 1, 10]) if forgets else 0):
+                await master.master.forgetting.step()
             history.append((master.clock.ms, tree_of(buckets)))
             for _ in range(rng.choice([0, 1, 5])):
                 change()
@@ -120,6 +132,8 @@ async def test_every_form_of_status_and_listing_is_young_enough(seed: int, small
                 expected = [_below(tree, folder, recursive) for tree in allowed]
             for at in found.keys() | expected[0].keys():
                 assert found.get(at) in [each.get(at) for each in expected], (seed, form, path, prefix, after, at)
+        print(forgotten_count := master.master.forgetting.forgotten_count, "inodes were forgotten")
+        assert not forgets or forgotten_count >= 20
 
 
 def _below(tree: dict[str, int], folder: str, recursive: bool) -> dict[str, int]:
