@@ -34,7 +34,7 @@ from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX, Stat
 from pyalluxio.fuse.kernel.refusals import Refused, stale
 from pyalluxio.fuse.rules.logs import Mark
-from pyalluxio.wire.blocks.read_frames import FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
+from pyalluxio.wire.blocks.read_frames import FETCHES, FOLDERS, ONLY_WHOLE, OPENS, WITH_STATUS
 
 # A lookup does not say whether an open follows. After the open of a file that is not cached, so many lookups of such
 # files count as the beginning of a read, and one request to the bucket fetches both their status and their content.
@@ -135,7 +135,11 @@ class Tree:
             return self._learn(parent, name, *listed)
         # Each creation begins with the lookup of a missing name, which no worker can answer.
         is_new = confirm_absence or (known is None and asked_s - parent.changed_s < CHANGING_S)
-        if not is_new and (hit := await self.fs.context.hits.look_up(path, self._flags_for(known, asked_s))):
+        flags = self._flags_for(known, asked_s) | (FETCHES if self._expected_reads and not (known or run) else 0)
+        if not is_new and (hit := await self.fs.context.hits.look_up(path, flags)):
+            if hit.is_fetched and not is_unclear(hit.status):
+                self._expected_reads = max(0, self._expected_reads - 1)
+                return self._learn(parent, name, hit.status, asked_s)
             attributes = await self._attributes_in(hit, parent.children.get(name))
             node = self.nodes.learn(parent, name, attributes, asked_s)
             assert node is not None

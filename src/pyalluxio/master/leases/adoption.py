@@ -33,7 +33,7 @@ from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.leases import ADOPTED_WITHIN_S, may_be_fetched
 
-STEP_OBJECTS = 64
+STEP_OBJECTS = 48
 
 
 class Adoption:

@@ -24,7 +24,7 @@ from pyalluxio.journal.entries import PERSISTED, LeaseEntry
 from pyalluxio.master.blocks.worker_facts import WorkerState
 from pyalluxio.master.blocks.workers import WorkerRegistry
 from pyalluxio.master.leases.demand import MISSES_MIN, Demand
-from pyalluxio.master.leases.ledger import PathFilter
+from pyalluxio.master.leases.ledger import FILTER_BITS, PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.statuses import is_leasable
@@ -124,7 +124,8 @@ class Supply:
         self.owners = PathOwners()
         self.demand = Demand(self._recalls.ledger.holders_of if self.is_enabled else (), self._now_s())
         self.surveys = Surveys(self._master, self._metadata, self._recalls)
-        self._read_folders = PathFilter(1 << 23)
+        self._read_folders, self._offered = PathFilter(1 << 23), PathFilter(FILTER_BITS)
+        self._inherited = set(self._recalls.ledger.holders_of)
         self._walks: OrderedDict[str, _Walk] = OrderedDict()
         self._changed: dict[int, bool] = {}  # by inode: whether its blocks have moved
         self._missed: deque[tuple[int, str]] = deque(maxlen=RECENT_MAX)
@@ -237,6 +238,7 @@ class Supply:
             outbox.serial += 1
             return
         outbox.paths[path] = None
+        self._offered.add(path)
         if tree not in self._recalls.ledger.trees.get(outbox.holder, ()):
             outbox.trees.add(tree)
             self.resume()
@@ -291,7 +293,7 @@ class Supply:
     async def _follow_changes(self) -> None:
         changed, self._changed = self._changed, {}
         ledger = self._recalls.ledger
-        loads, self._loaded = {*self._loading, *self._loaded, *ledger.surveyed}, []
+        loads, self._loaded = {*self._loading, *self._loaded}, []
         while changed:
             budget = StepBudget(2 * STEP_PATHS)
             with self._master.view() as context:
@@ -303,17 +305,21 @@ class Supply:
                         continue
                     path = inode_tree.path_of(context.tx, inode)
                     budget.charge(path)
+                    chain = upwards(path)
+                    is_loaded = not loads.isdisjoint(chain)
+                    is_read = (
+                        is_loaded or not ledger.surveyed.isdisjoint(chain) or paths.parent(path) in self._read_folders
+                    )
+                    is_held = (path in self._offered or not self._inherited.isdisjoint(chain)) and ledger.may_be_held(
+                        path
+                    )
                     # The blocks of a first read may be reported before its file is committed.
-                    is_fetched = inode.persistence_state == PERSISTED and not inode.is_directory
-                    if ledger.may_be_held(path) or (
-                        is_fetched
-                        and (paths.parent(path) in self._read_folders or not loads.isdisjoint(upwards(path)))
-                        and (have_blocks_moved or is_leasable(context, path, inode))
-                    ):
-                        self._offer_to_owner(path)
+                    is_fetched = is_read and inode.persistence_state == PERSISTED and not inode.is_directory
+                    if is_held or (is_fetched and (have_blocks_moved or is_leasable(context, path, inode))):
+                        self._offer_to_owner(path, with_folders=is_loaded or ledger.surveyed.isdisjoint(chain))
             await asyncio.sleep(0)
 
-    def _offer_to_owner(self, path: str) -> None:
+    def _offer_to_owner(self, path: str, *, with_folders: bool = True) -> None:
         is_wanted = len(path) <= PATH_BYTES_MAX and self.demand.tree_of(path) is not None
         if not is_wanted or not self._recalls.ledger.is_quiet(path, self._now_s()):
             return
@@ -322,7 +328,7 @@ class Supply:
         self._offered_s[path] = self._now_s()
         if len(self._offered_s) > RECENT_MAX:
             self._offered_s.popitem(last=False)
-        if (folder := paths.parent(path)) not in self._offered_s:  # a mounted folder looks it up first
+        if with_folders and (folder := paths.parent(path)) not in self._offered_s:  # a mounted folder looks it up first
             self._offer_to_owner(folder)
 
     async def _count_misses(self) -> None:

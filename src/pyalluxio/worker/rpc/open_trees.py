@@ -6,7 +6,7 @@
 
 Rule 1: content is sent only if its tree was open from before the request until after the bucket's reply.
 Rule 2: a reader waits for the adoption if it needs a status; and if the object is young, or has arrived before the
-        reader, since the leader might otherwise contradict what it has read.
+        reader, since the leader might otherwise contradict what it has read. It also waits if the leader is behind.
 Rule 3: a read is counted, and its content admitted or not, once the block has its id. From then on all is as usual.
 Rule 4: requests for missing and large files are wasted. A tree with too many of them is left to the leader.
 Rule 5: nothing here fails. After any doubt the reader asks the leader.
@@ -44,6 +44,7 @@ log = logging.getLogger(__name__)
 
 GATHER_S = 0.4  # unless a reader waits
 BUSY_PAUSE_S = 0.02
+BACKLOG_MAX = 2 * ADOPTED_MAX
 ADOPTED_KEPT = 4096
 # A wasted request takes 1, and eight useful ones give it back.
 CREDIT_MAX, CREDIT_PER_FILE = 4.0, 1 / 8
@@ -102,7 +103,8 @@ class OpenTrees:
             new.report.isOpened |= flags & (frames.OPENS | frames.KEEPS_ACCESS_TIME) == frames.OPENS
             if flags & (frames.ONLY_WHOLE | frames.WITH_STATUS) == frames.ONLY_WHOLE and not new.has_arrived.is_set():
                 await new.has_arrived.wait()
-                if new.is_settled and (content := new.fetch.content) and not new.has_ended.is_set():
+                is_early = new.is_settled and len(self._arrived) <= BACKLOG_MAX
+                if is_early and (content := new.fetch.content) and not new.has_ended.is_set():
                     new.readers.append((identity.user, not flags & frames.NO_CACHE))
                     return Answer(len(content), 0, b"", content)
             new.report.wantsStatus = True

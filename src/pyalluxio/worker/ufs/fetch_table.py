@@ -19,6 +19,7 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.whole_objects import WholeObjects
 
 LOAD_WAIT_S = 5.0
+REPORT_LATER_S = 0.25
 LATEST_MAX, NOTED_PATH_MAX = 10_000, 1200
 UNNAMED = BlockId(-1)
 
@@ -44,6 +45,7 @@ class FetchTable:
         # blocks that were fetched last, whose statuses may still be on their way here.
         self.unnamed: dict[str, Callable[[], Awaitable[object]]] = {}
         self._latest: OrderedDict[str, BlockId] = OrderedDict()
+        self._report_s = 0.0
         self.budget = Budget()
         self.borrowed_count = 0  # connections; see rule 5 of `shared_fetch`
         self.refused: dict[BlockId, list[Any]] = {}  # the Followers of blocks that were not admitted
@@ -81,7 +83,10 @@ class FetchTable:
 
     async def report_later(self, block: CommittedBlock) -> None:
         """A `Commit` for a block that comes with many others."""
-        self.blocks.report_soon()
+        loop = asyncio.get_running_loop()
+        if loop.time() >= self._report_s:
+            self._report_s = loop.time() + REPORT_LATER_S
+            loop.call_at(self._report_s, self.blocks.report_soon)
 
     def start(self, work: Coroutine[Any, Any, Any], name: str) -> asyncio.Task[Any]:
         """Run a task that ends with the worker at the latest."""

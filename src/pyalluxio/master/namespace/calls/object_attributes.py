@@ -60,7 +60,9 @@ class ObjectAttributes:
 
     def are_due(self, context: ReadContext, path: str, *, again: bool) -> bool:
         """Return whether `load` has something to do; `again`: also for attributes that are known."""
-        inode = lookup(context.tx, path).inode
+        return self.are_due_for(context, path, lookup(context.tx, path).inode, again=again)
+
+    def are_due_for(self, context: ReadContext, path: str, inode: Inode | None, *, again: bool) -> bool:
         if inode is None or not rules.is_stored(inode):
             return False
         state = rules.state_of(inode)

@@ -263,7 +263,7 @@ class LeaseService:
         due_ms = self._master.access_times.due_ms(inode.last_accessed_ms)
         status.accessDueS = now_s - arrived_s + (due_ms - context.now_ms) / 1000
         status.acls = statuses.acls_of(context, found.inodes)
-        status.lacksAttributes = self._objects.are_due(context, path, again=False)
+        status.lacksAttributes = self._objects.are_due_for(context, path, inode, again=False)
         if self._grants is not None and inode.block_ids:
             status.grant = self._grants.unsigned(context, inode, path)
         info = file_info_message(file_info(context, inode, path))
