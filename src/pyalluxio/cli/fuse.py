@@ -78,6 +78,7 @@ def mount(invocation: Invocation, path: str, folder: str, words: tuple[str, ...]
       open_timeout=S        open cached files by a status of up to this age, without the master (0);
                             it is also the default of attr_timeout and entry_timeout
       direct_io             do not keep file contents in this host's memory
+      local_locks           flock and fcntl exclude only the programs of this mount, and cost no calls
       passthrough           with ro: programs read files of one block straight from this host's worker
       max_readahead=BYTES   the kernel's read-ahead (4194304; without root 131072 at most)
       connect_timeout=S     wait for the cluster at the start (20)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import logging
 import os
 import stat
@@ -25,6 +26,7 @@ from pyalluxio.fuse.kernel.refusals import Refused, errno_of, is_worth_logging
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.ops.files import Files, is_writing
 from pyalluxio.fuse.ops.listing import Listing, Listings
+from pyalluxio.fuse.ops.locks import LockCall, Locks
 from pyalluxio.fuse.ops.metadata import Metadata, Wanted
 from pyalluxio.fuse.ops.names import Names, existing_name, new_name
 from pyalluxio.fuse.read.passthrough import Passthrough
@@ -57,12 +59,15 @@ class Requests:
         self._nodes = tree.nodes
         self._files = Files(tree)
         self.cached_reads = self._files.cached_reads
+        self.locks = Locks(tree, self._files)
         self._names = Names(tree, self._files)
         self._metadata = Metadata(tree, self._files)
         self._interrupted = InterruptedChanges(tree, self._files)
         self._listings = Listings()
         self.passthrough = Passthrough(tree)
-        self.continuation = Continuation(memory, tree, self._files, self._listings, self.passthrough, local_users)
+        self.continuation = Continuation(
+            memory, tree, self._files, self.locks, self._listings, self.passthrough, local_users
+        )
         self.save = self.continuation.save
         self._capacity = b"", 0.0  # the reply, and until when it is valid
         self._lookups_over_limit = 0
@@ -79,6 +84,8 @@ class Requests:
         if request.op == Op.READ:
             return self._files.content_at(*TRANSFER_IN.unpack(body)) if len(body) == TRANSFER_IN.size else None
         is_plain = len(body) >= NUMBER.size and not self._tree.options.passthrough
+        if is_plain and self.locks.links and self.locks.of_handle(*NUMBER.unpack_from(body)):
+            return None
         return b"" if is_plain and self._files.release_at_once(*NUMBER.unpack_from(body)) else None
 
     def handler(self, request: Request) -> Handler | None:
@@ -93,6 +100,8 @@ class Requests:
         handler = self.continuation.handler(request, handler)
         if self._interrupted.pending:
             handler = self._interrupted.handler(request, handler)
+        if self.locks.links:
+            handler = partial(self.locks.guarded, handler)
         if self._local_users is not None:
             return partial(self._as_its_user, self._local_users, handler)
         return handler
@@ -140,6 +149,7 @@ class Requests:
     async def close(self, *, is_unused: bool, unmounted_s: float | None) -> None:
         """End the files that are still being written; store them if no program uses the mount any more."""
         await self._files.close(is_unused=is_unused, unmounted_s=unmounted_s)
+        await self.locks.close()
 
     # --- names ------------------------------------------------------------------------------------------------------
 
@@ -186,6 +196,7 @@ class Requests:
 
     async def _unlink(self, request: Request) -> bytes:
         await self._names.unlink(self._nodes[request.node_id], existing_name(*names(request.body, 1)))
+        await self.locks.follow_names()
         return b""
 
     async def _rmdir(self, request: Request) -> bytes:
@@ -205,6 +216,7 @@ class Requests:
         old, new = names(body, 2)
         parent, new_parent = self._nodes[request.node_id], self._nodes[new_parent_id]
         await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
+        await self.locks.follow_names()
         return b""
 
     async def _show_growth(self, node: Node) -> None:
@@ -364,15 +376,22 @@ class Requests:
         return b""
 
     async def _flush(self, request: Request) -> bytes:
-        await self._files.flush(NUMBER.unpack_from(request.body)[0], request.pid)
+        handle_id, owner = protocol.FLUSH_IN.unpack_from(request.body)
+        await self.locks.flush(handle_id, owner, request.pid)
         return b""
 
     async def _fsync(self, request: Request) -> bytes:
         await self._files.sync(self._nodes[request.node_id])
         return b""
 
+    async def _getlk(self, request: Request) -> bytes:
+        if (in_the_way := await self.locks.test(LockCall.of(request))) is None:
+            return protocol.LOCK_OUT.pack(0, 0, fcntl.F_UNLCK, 0)
+        (first, last, is_exclusive), pid = in_the_way
+        return protocol.LOCK_OUT.pack(first, last, fcntl.F_WRLCK if is_exclusive else fcntl.F_RDLCK, pid)
+
     async def _setlk(self, request: Request) -> bytes:
-        await self._files.lock(*protocol.LOCK_IN.unpack_from(request.body), waits=request.op == Op.SETLKW)
+        await self.locks.set(LockCall.of(request), waits=request.op == Op.SETLKW)
         return b""
 
     _setlkw = _setlk
@@ -383,7 +402,7 @@ class Requests:
 
     async def _end_handle(self, handle_id: int) -> None:
         try:
-            await self._files.release(handle_id)
+            await self.locks.release(handle_id)
         finally:
             await self.passthrough.leave(handle_id)
 

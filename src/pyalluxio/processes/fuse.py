@@ -27,6 +27,7 @@ from pyalluxio import path as paths
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.masters.connection import impersonated_user
+from pyalluxio.client.masters.session import client_name
 from pyalluxio.conf import Configuration
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError, InvalidArgument, NotFound, Unavailable
@@ -84,7 +85,13 @@ async def _run(
     mounted: Callable[[], None] | None,
 ) -> None:
     tree, channel = await _connect(conf, source, options), supervised.channel
-    async with tree.fs, contextlib.aclosing(LocalUsers(partial(_connect_for, conf, source))) as local_users:
+
+    async def connect_for(user: str) -> AsyncFileSystem:
+        fs = await _connect_for(conf, source, user)
+        fs.context.session.continue_as(memory.secret, client_name(folder))
+        return fs
+
+    async with tree.fs, contextlib.aclosing(LocalUsers(connect_for)) as local_users:
         channel.settimeout(SEND_TIMEOUT_S)
         tree.copies.send = partial(_send_copy, channel)
         descriptor, copies = (None, {}) if mounted else await _turn_to_serve(channel, tree)
@@ -92,6 +99,7 @@ async def _run(
         for number in supervisor.STOP_SIGNALS:
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         memory = SharedMemory(supervised.memory)
+        tree.fs.context.session.continue_as(memory.secret, client_name(folder))
         requests = Requests(tree, memory, local_users if options.impersonate else None)
         taken = memory.take_over()
         last_reply = await requests.continuation.restore((each.request for each in taken), copies)
@@ -106,6 +114,7 @@ async def _run(
         invalidation = Invalidation(descriptor)
         tree.drop_pages = invalidation.drop_pages
         requests.prune = connection.prune
+        requests.locks.expire = connection.expire
         requests.cached_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)

@@ -39,6 +39,20 @@ class File(NamedTuple):
         return None in (device, self.device) or device == self.device
 
 
+def lineage(pid: int) -> set[int]:
+    """Return a thread, its process and that one's ancestors, as far as /proc shows them."""
+    pids: set[int] = set()
+    while pid and pid not in pids:
+        try:
+            status = Path(f"/proc/{pid}/status").read_bytes()
+        except OSError:
+            break
+        process, parent = (int(status.partition(name)[2].split(maxsplit=1)[0]) for name in (b"\nTgid:", b"\nPPid:"))
+        pids |= {pid, process}
+        pid = parent
+    return pids
+
+
 def is_being_killed(pid: int) -> bool | None:
     """Return whether a thread has got a fatal signal, or is closing its files because of one."""
     return _ask(pid, _is_being_killed)

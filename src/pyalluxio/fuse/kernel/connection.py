@@ -23,6 +23,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import fcntl
 import logging
 import os
 import select
@@ -56,7 +57,8 @@ _CHANGING_NAMES = frozenset(
 )
 _CANCELLABLE = frozenset(
     {Op.LOOKUP, Op.GETATTR, Op.OPEN, Op.READ, Op.OPENDIR, Op.READDIRPLUS, Op.STATFS, Op.ACCESS}
-    | {Op.GETXATTR, Op.LISTXATTR, Op.SETLKW}
+    | {Op.GETXATTR, Op.LISTXATTR}
+    | protocol.LOCKING
 )
 _CHANGING = _CHANGING_NAMES | _AFTER_UNFINISHED
 _KNOWN = frozenset(Op)
@@ -128,7 +130,7 @@ class Connection:
     @property
     def is_changing(self) -> bool:
         """Whether a request is running that changes the cluster."""
-        return any(request.op in _CHANGING for request, _ in self._running.values())
+        return any(request.op in _CHANGING or _is_unlock(request) for request, _ in self._running.values())
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -173,6 +175,10 @@ class Connection:
         if self._memory.kernel_minor >= protocol.MINOR_WITH_PRUNE:
             count = len(node_ids)
             self._send(0, protocol.NOTIFY_PRUNE, protocol.PRUNE_OUT.pack(count) + struct.pack(f"={count}Q", *node_ids))
+
+    def expire(self, node_id: int) -> None:
+        """Make the kernel drop the attributes of a node. Unlike dropping pages, that never waits."""
+        self._send(0, protocol.NOTIFY_INVAL_INODE, protocol.INVAL_INODE_OUT.pack(node_id, -1, 0))
 
     def _receive(self) -> None:
         """Take the requests that are waiting. Handling several in one turn of the event loop saves CPU time."""
@@ -334,7 +340,8 @@ class Connection:
         killed_s, unseen_s = self._patience_s(request)
         is_killed = callers.is_being_killed(request.pid) if waited_s >= killed_s else False
         is_due = is_killed or (is_killed is None and waited_s >= unseen_s)
-        is_due |= request.op == Op.SETLKW and waited_s > 0  # a task that has not started would send no reply
+        # A task that has not started would send no reply.
+        is_due |= request.op == Op.SETLKW and not _is_unlock(request) and waited_s > 0
         if not (is_due and self._interrupt(request, task, may_be_repeated=not is_killed)):
             self._loop.call_later(KILLED_CHECK_S, self._end_if_killed, request_id, waited_s + KILLED_CHECK_S)
 
@@ -375,6 +382,11 @@ class Connection:
         )
         self._send(request.id, 0, reply)
         self.started.set_result(None)
+
+
+def _is_unlock(request: Request) -> bool:
+    is_whole = request.op in protocol.LOCKING and len(request.body) >= protocol.LOCK_IN.size
+    return is_whole and protocol.LOCK_IN.unpack_from(request.body)[4] == fcntl.F_UNLCK
 
 
 def _log_malformed(request: Request) -> None:

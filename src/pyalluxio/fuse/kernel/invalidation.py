@@ -12,15 +12,12 @@ import logging
 import socket
 import subprocess
 import sys
-from struct import Struct
 
-from pyalluxio.fuse.kernel.protocol import OUT_HEADER
+from pyalluxio.fuse.kernel.protocol import INVAL_INODE_OUT, NOTIFY_INVAL_INODE, OUT_HEADER
 
 log = logging.getLogger(__name__)
 
 TIMEOUT_S = 10.0
-_NOTIFY_INVAL_INODE = 2
-_RANGE = Struct("=Qqq")  # node id, offset, and length: 0 is up to the end
 # Each message comes with a socket for its answer, and gets a thread, so that one slow file delays no other.
 _CHILD = """
 import _thread, os, socket
@@ -52,14 +49,16 @@ class Invalidation:
 
     async def drop_pages(self, node_id: int, offset: int) -> bool:
         """Drop a node's attributes, and its pages from the one with this offset on; return whether that is done."""
-        header = OUT_HEADER.pack(OUT_HEADER.size + _RANGE.size, _NOTIFY_INVAL_INODE, 0)
+        header = OUT_HEADER.pack(OUT_HEADER.size + INVAL_INODE_OUT.size, NOTIFY_INVAL_INODE, 0)
         try:
             if self._child is None or self._child.poll() is not None:
                 self._start()
             answer, theirs = socket.socketpair()
             with answer:
                 with theirs:
-                    socket.send_fds(self._channel, [header + _RANGE.pack(node_id, offset, 0)], [theirs.fileno()])
+                    socket.send_fds(
+                        self._channel, [header + INVAL_INODE_OUT.pack(node_id, offset, 0)], [theirs.fileno()]
+                    )
                 answer.setblocking(False)
                 async with asyncio.timeout(TIMEOUT_S):
                     return bool(await asyncio.get_running_loop().sock_recv(answer, 1))

@@ -25,7 +25,7 @@ _UNDOING = {
 }  # fmt: skip
 _SWITCHES = (
     "all_squash", "allow_other", "allow_root", "cluster_permissions", "default_permissions", "direct_io", "impersonate",
-    "passthrough",
+    "local_locks", "passthrough",
 )  # fmt: skip
 _CACHES = ("attr_timeout", "entry_timeout", "negative_timeout", "open_timeout")
 # For mount(8) and systemd, always in force, or settings of FUSE libraries that have no counterpart.
@@ -54,6 +54,7 @@ class MountOptions:
     default_permissions: bool = False
     direct_io: bool = False
     impersonate: bool = False
+    local_locks: bool = False
     passthrough: bool = False
     attr_timeout: float = 1.0
     entry_timeout: float = 1.0

@@ -48,6 +48,7 @@ class Op(IntEnum):
     INIT = 26
     OPENDIR = 27
     RELEASEDIR = 29
+    GETLK = 31
     SETLK = 32
     SETLKW = 33
     ACCESS = 34
@@ -59,14 +60,15 @@ class Op(IntEnum):
     RENAME2 = 45
 
 
-LOCKING = frozenset({Op.SETLK, Op.SETLKW})
+LOCKING = frozenset({Op.GETLK, Op.SETLK, Op.SETLKW})
 WITHOUT_REPLY = frozenset({Op.FORGET, Op.BATCH_FORGET, Op.INTERRUPT})
 
 
 class Feature(IntFlag):
-    """What this file system asks for. Without the flag for the locks of fcntl(2), the kernel keeps those itself."""
+    """What this file system asks for."""
 
     ASYNC_READ = 1 << 0
+    POSIX_LOCKS = 1 << 1
     ATOMIC_O_TRUNC = 1 << 3  # O_TRUNC arrives with the open, so the old content can stay until the close
     BIG_WRITES = 1 << 5
     DONT_MASK = 1 << 6  # the umask arrives beside the mode, since it does not apply below a default ACL
@@ -87,7 +89,8 @@ WRITE_MAPPED = 1
 # Flags in the reply to an open.
 DIRECT_IO, KEEP_CACHE, NO_FLUSH, PASSTHROUGH = 1, 2, 32, 128
 RENAME_NOREPLACE = 1
-NOTIFY_PRUNE = 9
+LOCK_FLOCK = 1
+NOTIFY_INVAL_INODE, NOTIFY_PRUNE = 2, 9
 
 IN_HEADER = Struct("=IIQQIII4x")  # length, operation, request id, node id, uid, gid, thread id
 OUT_HEADER = Struct("=IiQ")  # length, negative errno, request id
@@ -106,7 +109,10 @@ RENAME2_IN = Struct("=QI4x")  # new parent, flags
 TRANSFER_IN = Struct("=QQI20x")  # of READ and READDIRPLUS: handle, offset, size
 WRITE_IN = Struct("=QQII8xI4x")  # handle, offset, size, flags of the write, flags of the descriptor
 FALLOCATE_IN = Struct("=QQQI4x")  # handle, offset, length, mode
-LOCK_IN = Struct("=Q24xI12x")  # handle, kind of lock
+LOCK_IN = Struct("=QQQQIII4x")  # handle, owner, first byte, last byte, kind of lock, process, flags
+LOCK_OUT = Struct("=QQII")  # first byte, last byte, kind of lock, process
+FLUSH_IN = Struct("=Q8xQ")  # handle, owner of locks
+INVAL_INODE_OUT = Struct("=Qqq")  # node id; offset, -1 for no pages; length, 0 for up to the end
 SETXATTR_IN = Struct("=II")  # size, flags
 OPEN_OUT = Struct("=QIi")  # handle, flags, backing file
 STATFS_OUT = Struct("=QQQQQIII28x")  # blocks: all, free, available; files: all, free; I/O size, name length, block size

@@ -27,7 +27,8 @@ from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, TRANSFER_BYTES_MAX
 
 # Of this layout, of the records in `continuation`, and of the launch in `processes/mount_launch.py`.
 # Format 2 has the same layout. But its kernel leaves the umask to the mount, which a process of format 1 would ignore.
-FORMAT = 2
+# With format 3 the kernel also sends the locks of fcntl(2), which an earlier process would take for those of flock(2).
+FORMAT = 3
 REQUESTS_MAX = 32_768
 LONG_BODIES_MAX = 64
 # The log is replaced by a snapshot when it has grown by its first record's size, and by this much.

@@ -38,7 +38,6 @@ from pyalluxio.fuse.kernel import callers
 from pyalluxio.fuse.kernel.connection import SENT
 from pyalluxio.fuse.kernel.protocol import Request
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced, stale
-from pyalluxio.fuse.ops.locks import Locks
 from pyalluxio.fuse.read.cached_reads import CachedReads
 from pyalluxio.fuse.read.holds import Holder
 from pyalluxio.fuse.read.page_cache import PageCache
@@ -91,7 +90,6 @@ class Files:
         self._page_cache = PageCache()
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
         self.cached_reads = CachedReads()
-        self.locks = Locks()
         self.lockers: set[int] = set()  # the handles that have asked for a lock
         self._locked_empty: set[Node] = set()  # open files that were incomplete when their lock was granted
 
@@ -139,7 +137,7 @@ class Files:
         A log is stored at once, so that all hosts can append to it. Masters before 0.4 cannot append: there a new one
         is written like any other file.
         """
-        node, _, draft, user, *_ = self._handle(handle_id)
+        node, _, draft, user, *_ = self.handle(handle_id)
         assert draft is not None
         try:
             if flags & os.O_TRUNC:
@@ -188,15 +186,15 @@ class Files:
 
     def user_of(self, handle_id: int) -> ClusterUser:
         """Return the user who has opened a handle."""
-        return self._handle(handle_id).user
+        return self.handle(handle_id).user
 
     def status_of(self, handle_id: int) -> FileInfo | None:
         """Return the status with which a handle was opened for reading, if there is one."""
-        return self._handle(handle_id).reading.status
+        return self.handle(handle_id).reading.status
 
     async def discard_created(self, handle_id: int) -> None:
         """Delete a file that was just created, since its handle has not reached the program."""
-        node, _, draft, *_ = self._handle(handle_id)
+        node, _, draft, *_ = self.handle(handle_id)
         assert draft is not None
         async with self._tree.gate.using(node):
             try:
@@ -230,7 +228,7 @@ class Files:
 
     async def read(self, request: Request, handle_id: int, offset: int, count: int) -> bytes | memoryview:
         """Return `count` bytes, fewer only at the end of the file; or SENT if the request has got them."""
-        handle = self._handle(handle_id)
+        handle = self.handle(handle_id)
         node, pid = handle.node, request.pid
         node.read_bytes += count
         if node not in self._drafts and await handle.reading.send_hit(self.cached_reads, request.id, offset, count):
@@ -256,7 +254,7 @@ class Files:
         """Write all of `data`; `flags` are those that the descriptor has now."""
         write = self._writes.setdefault(request.id, Write())
         try:
-            node, _, draft, *_, writer_pids, unwritten = self._handle(handle_id)
+            node, _, draft, *_, writer_pids, unwritten = self.handle(handle_id)
             if draft is None:
                 raise Refused(errno.EBADF)
             if not is_mapped and request.pid not in writer_pids:
@@ -295,7 +293,7 @@ class Files:
 
     async def extend(self, handle_id: int, size_bytes: int) -> None:
         """Make a file at least this long."""
-        node, _, draft, *_ = self._handle(handle_id)
+        node, _, draft, *_ = self.handle(handle_id)
         if draft is None:
             raise Refused(errno.EBADF)
         async with self._tree.gate.using(node):
@@ -305,7 +303,7 @@ class Files:
 
     async def flush(self, handle_id: int, pid: int) -> None:
         """Handle the close of one descriptor."""
-        node, _, draft, _, opener_pid, writer_pids, unwritten = self._handle(handle_id)
+        node, _, draft, _, opener_pid, writer_pids, unwritten = self.handle(handle_id)
         if draft is None:
             return
         action = AtClose.COMMIT
@@ -328,13 +326,9 @@ class Files:
             async with self._tree.gate.using(node):
                 await draft.commit()
 
-    async def lock(self, handle_id: int, kind: int, *, waits: bool) -> None:
-        """Take or drop the lock of flock(2)."""
-        await self.locks.set(handle_id, self._handle(handle_id).node, kind, waits=waits)
-
     async def catch_up(self, handle_id: int) -> None:
         """Let a handle that has just got a lock see what the last holder has stored. The caller is outside the gate."""
-        node, ends_s = self._handle(handle_id).node, monotonic() + READERS_WAIT_S
+        node, ends_s = self.handle(handle_id).node, monotonic() + READERS_WAIT_S
         self.lockers.add(handle_id)
         while (step := await self._switch_version(node)) is AfterLock.WAIT:
             if monotonic() > ends_s:
@@ -382,7 +376,6 @@ class Files:
         handle = self._handles.get(handle_id)
         if handle is None or not handle.reading.is_unused or handle.node in self._drafts:
             return False
-        self.locks.unlock(handle_id)
         node = self._remove(handle_id).node
         if (path := self._tree.nodes.find_path(node)) is not None:
             handle.user.fs.prefetcher.order.add_open(path)  # no reader has, and the next files may not be cached
@@ -392,8 +385,7 @@ class Files:
 
     async def release(self, handle_id: int) -> None:
         """Drop a handle; the last writer commits what no close has, such as changes through a memory map."""
-        self.locks.unlock(handle_id)  # at once: the program's close has returned already
-        async with self._tree.gate.using(self._handle(handle_id).node):
+        async with self._tree.gate.using(self.handle(handle_id).node):
             await self._release(handle_id)
 
     @contextlib.asynccontextmanager
@@ -566,7 +558,8 @@ class Files:
         except TimeoutError:
             return None
 
-    def _handle(self, handle_id: int) -> Handle:
+    def handle(self, handle_id: int) -> Handle:
+        """Return an open file. Raises EBADF."""
         try:
             return self._handles[handle_id]
         except KeyError:

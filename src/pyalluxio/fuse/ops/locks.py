@@ -1,64 +1,390 @@
-"""The locks of flock(2) within one mount.
+"""The locks of flock(2) and fcntl(2): first among the programs of this mount (`lock_table`), then at the leader.
 
-The kernel would keep them by inode. But a file that another client writes gets a new inode (`nodes`), so a second
-program could lock it while the first still holds the old one. Here all versions of a file share the lock of their name.
-A file that is deleted or replaced through this mount takes its lock with it, as on a local disk.
+Rule 1: before an exclusive lock ends, its file is stored, and so are the files that were just closed.
+Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts.
+Rule 3: a lock stays in this mount with `local_locks`, with masters without sessions, and once its file has no path.
+Rule 4: a lost lock still excludes this mount's other programs, which share the holder's draft. Until it is released,
+        the leader refuses changes of its file, and the files and renames of its process and that one's children.
+
+The kernel reports no close of a descriptor that only reads. So locks also end with the handle that took them.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
 import fcntl
+import logging
+import stat
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from time import monotonic
 from typing import NamedTuple
 
+from msgspec import Struct
+
+from pyalluxio.client.masters.locks import GUARD, Granted, LockKey, SessionLocks
+from pyalluxio.client.masters.master_client import OwnChanges
+from pyalluxio.client.quiet_task import quiet_task
+from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted, Unimplemented
 from pyalluxio.fuse.inodes.nodes import Node
+from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel import callers
+from pyalluxio.fuse.kernel.connection import Handler
+from pyalluxio.fuse.kernel.protocol import LOCK_FLOCK, LOCK_IN, Request
 from pyalluxio.fuse.kernel.refusals import Refused
+from pyalluxio.fuse.ops.files import Files
+from pyalluxio.fuse.ops.lock_table import Claim, LockTable
+from pyalluxio.obs.log import once
+from pyalluxio.wire.sessions import LAST_BYTE, RANGES_MAX, Range, Ranges, common, covers, exclusive, with_range, without
+
+log = logging.getLogger(__name__)
+
+_ONLY_LOCAL = (
+    "Locks exclude only the programs of this mount. Locks across hosts need pyalluxio masters with feature level 5; "
+    "`alluxio quorum info` shows theirs."
+)
 
 
-class Held(NamedTuple):
-    """The lock of one handle."""
+class LockCall(NamedTuple):
+    """The arguments of GETLK, SETLK and SETLKW."""
 
-    node: Node
-    is_exclusive: bool
+    handle_id: int
+    owner: int
+    is_flock: bool
+    range: Range
+    is_unlock: bool
+    pid: int
 
-    def excludes(self, other: Held) -> bool:
-        return (self.is_exclusive or other.is_exclusive) and _is_one_file(self.node, other.node)
+    @classmethod
+    def of(cls, request: Request) -> LockCall:
+        handle_id, owner, first, last, kind, pid, flags = LOCK_IN.unpack_from(request.body)
+        if kind not in (fcntl.F_RDLCK, fcntl.F_WRLCK, fcntl.F_UNLCK) or not first <= last <= LAST_BYTE:
+            raise Refused(errno.EINVAL)
+        is_flock, wanted = bool(flags & LOCK_FLOCK), Range(first, last, kind == fcntl.F_WRLCK)
+        return cls(handle_id, handle_id if is_flock else owner, is_flock, wanted, kind == fcntl.F_UNLCK, pid)
+
+
+class SavedLock(Struct, array_like=True, gc=False):
+    """A `Claim` for the mount's next process; without ranges it has ended."""
+
+    owner: int
+    is_flock: bool
+    name: str
+    handle_id: int
+    pid: int
+    ranges: Ranges
+    path: str = ""
+    epoch: int = 0
+
+
+class _Link:
+    """Connects a claim to the session of its user. `turn` lets one request at a time change it."""
+
+    def __init__(self, session: SessionLocks, opener_pid: int) -> None:
+        self.session = session
+        self.opener_pid = opener_pid
+        self.turn = asyncio.Lock()
+        self.request_count = 0
 
 
 class Locks:
-    """The locks by the ids of their handles. A wait ends with a signal to its program, and has no deadline."""
+    """Those of one mount. A wait ends with a signal to its program, and has no deadline.
 
-    def __init__(self) -> None:
-        self.held: dict[int, Held] = {}
-        self._unlocked = asyncio.Event()
+    expire   makes the kernel drop the attributes of a node; set by the owner of the connection
+    unsaved  what the mount's next process does not know yet, by name
+    """
 
-    async def set(self, handle_id: int, node: Node, kind: int, *, waits: bool) -> None:
-        """Give a handle F_RDLCK, F_WRLCK or F_UNLCK. Raises EAGAIN.
+    def __init__(self, tree: Tree, files: Files) -> None:
+        self._tree = tree
+        self._files = files
+        self._table = LockTable()
+        self.links: dict[Claim, _Link] = {}
+        self._changed = asyncio.Event()
+        self._closing: set[int] = set()  # handles with locks
+        self._storing: set[asyncio.Future[None]] = set()  # one for each release that commits
+        self.expire: Callable[[int], None] = lambda _: None
+        self.unsaved: dict[str, SavedLock] = {}
 
-        As in the kernel, a lock of the other kind is given up first, so two readers that upgrade cannot deadlock.
-        """
-        if kind not in (fcntl.F_RDLCK, fcntl.F_WRLCK, fcntl.F_UNLCK):
-            raise Refused(errno.EINVAL)
-        wanted = None if kind == fcntl.F_UNLCK else Held(node, kind == fcntl.F_WRLCK)
-        if self.held.get(handle_id) != wanted:
-            self.unlock(handle_id)
-        if wanted is None:
-            return
-        while any(other_id != handle_id and wanted.excludes(other) for other_id, other in self.held.items()):
+    # --- requests ---------------------------------------------------------------------------------------------------
+
+    async def set(self, call: LockCall, *, waits: bool) -> None:
+        """Lock or unlock a range. Raises EAGAIN, EDEADLK, ENOLCK, and EIO for a lock that was lost."""
+        with self._using(self._claim_for(call)) as claim:
+            # As in the kernel, flock(2) first gives up a lock of the other kind, so two readers can both upgrade.
+            if call.is_unlock or (call.is_flock and claim.ranges and not covers(claim.ranges, (call.range,))):
+                await self._unlock(claim, call.range.first, call.range.last)
+            if not call.is_unlock:
+                self._files.lockers.add(call.handle_id)
+                claim.wanted += [call.range] * waits
+                try:
+                    await self._lock(claim, call, waits=waits)
+                finally:
+                    if waits:
+                        claim.wanted.remove(call.range)
+
+    async def test(self, call: LockCall) -> tuple[Range, int] | None:
+        """Return a lock that is in the way, and its process; that of another mount is 0."""
+        with self._using(self._claim_for(call)) as claim:
+            for holder, held in self._table.in_the_way(claim, call.range):
+                return held, holder.pid
+            if path := claim.path or self._path_of(claim.node):
+                with contextlib.suppress(Unimplemented, NotFound):
+                    remote = await self.links[claim].session.conflict(_key(claim, path), call.range)
+                    return remote and (remote, 0)
+        return None
+
+    async def flush(self, handle_id: int, owner: int, pid: int) -> None:
+        """Handle the close of a descriptor, which ends its process's locks of fcntl(2) on that file."""
+        claim = self._table.find(self._files.handle(handle_id).node, owner, False) if self.links else None
+        if claim is None:
+            return await self._files.flush(handle_id, pid)
+        with self._using(claim):
+            is_whole = False
+            try:
+                await self._files.flush(handle_id, pid)
+                is_whole = True
+            finally:
+                await self._unlock(claim, stores=is_whole)
+
+    def of_handle(self, handle_id: int) -> list[Claim]:
+        """Return the locks that end with a handle."""
+        is_locker = handle_id in self._files.lockers
+        return [claim for claim in self.links if claim.handle_id == handle_id] if is_locker else []
+
+    async def release(self, handle_id: int) -> None:
+        """Drop a handle, and then its locks. The program's close has returned already."""
+        if not self.links:
+            return await self._files.release(handle_id)
+        claims, stored = self.of_handle(handle_id), asyncio.get_running_loop().create_future()
+        if self._files.handle(handle_id).node.is_dirty:
+            self._storing.add(stored)
+        self._closing.add(handle_id)
+        try:
+            await self._files.release(handle_id)
+        finally:
+            self._storing.discard(stored)
+            stored.set_result(None)
+            for claim in claims:
+                if claim.handle_id == handle_id:
+                    await self._end(claim)
+            self._closing.discard(handle_id)
+
+    async def close(self) -> None:
+        """Release all locks, since the mount ends."""
+        await asyncio.gather(*map(self._end, list(self.links)))
+
+    async def follow_names(self) -> None:
+        """Move the leader's locks after this mount has renamed or deleted something."""
+        moved = [claim for claim in self.links if claim.path and claim.path != self._path_of(claim.node)]
+        for claim in sorted(moved, key=lambda claim: not claim.node.is_deleted):  # a replaced file makes room first
+            if claim in self.links:
+                with self._using(claim):
+                    async with self.links[claim].turn:
+                        await self._follow_name(claim)
+        self._wake()
+
+    async def guarded(self, handler: Handler, request: Request) -> bytes:
+        """Answer a request whose changes depend on the exclusive locks of its process."""
+        before = GUARD.set(partial(self._guard_of, request.pid))
+        try:
+            return await handler(request)
+        finally:
+            GUARD.reset(before)
+
+    def _guard_of(self, pid: int) -> int:
+        session = self._tree.fs.context.session.locks
+        claims = [one for one, link in self.links.items() if link.session is session and exclusive(one.ranges)]
+        lineage = callers.lineage(pid) if claims else set()
+        keys = [_key(each, each.path) for each in claims if lineage & {each.pid, self.links[each].opener_pid}]
+        return max(((session.is_lost(key), session.granted(key).epoch) for key in keys), default=(False, 0))[1]
+
+    # --- outliving the process --------------------------------------------------------------------------------------
+
+    def saved(self, claim: Claim) -> SavedLock:
+        epoch = self.links[claim].session.granted(_key(claim, claim.path)).epoch
+        return SavedLock(
+            claim.owner, claim.is_flock, claim.name, claim.handle_id, claim.pid, claim.ranges, claim.path, epoch
+        )
+
+    def restore(self, locks: Iterable[SavedLock]) -> None:
+        """Take over the locks of the mount's last process, after their handles."""
+        for saved in locks:
+            node = self._files.handle(saved.handle_id).node
+            claim = Claim(
+                node, saved.owner, saved.is_flock, saved.name, saved.handle_id, saved.pid, saved.ranges, saved.path
+            )
+            self._add(claim)
+            self._files.lockers.add(saved.handle_id)
+            if saved.path:
+                self.links[claim].session.inherit(_key(claim, saved.path), Granted(saved.epoch, saved.ranges))
+
+    # --- claims -----------------------------------------------------------------------------------------------------
+
+    def _claim_for(self, call: LockCall) -> Claim:
+        node = self._files.handle(call.handle_id).node
+        if (claim := self._table.find(node, call.owner, call.is_flock)) is None:
+            name = name_of(call.handle_id, call.owner)
+            self._add(claim := Claim(node, call.owner, call.is_flock, name, call.handle_id, call.pid))
+        return claim
+
+    def _add(self, claim: Claim) -> None:
+        handle = self._files.handle(claim.handle_id)
+        self._table.add(claim)
+        self.links[claim] = _Link(handle.user.fs.context.session.locks, handle.opener_pid)
+
+    @contextlib.contextmanager
+    def _using(self, claim: Claim) -> Iterator[Claim]:
+        """Keep a claim while a request works on it, and afterwards only if it holds something."""
+        link = self.links[claim]
+        link.request_count += 1
+        try:
+            yield claim
+        finally:
+            link.request_count -= 1
+            if not (link.request_count or claim.ranges):
+                self._table.remove(claim)
+                del self.links[claim]
+
+    def _record(self, claim: Claim, ranges: Ranges, path: str) -> None:
+        claim.ranges, claim.path = ranges, path if ranges else ""
+        self.unsaved[claim.name] = self.saved(claim)
+        self._wake()
+
+    def _wake(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    def _path_of(self, node: Node) -> str:
+        """Return the path at which the leader keeps the locks of a file; "" if they stay here."""
+        if self._tree.options.local_locks or node.is_deleted or node.last_parent is None:
+            return ""
+        folder = self._tree.nodes.prefix_of(node.last_parent)
+        return folder + node.name if folder else ""
+
+    # --- locking and unlocking --------------------------------------------------------------------------------------
+
+    async def _lock(self, claim: Claim, call: LockCall, *, waits: bool) -> None:
+        while True:
+            if holders := self._table.in_the_way(claim, call.range):
+                if not (waits or all(holder.handle_id in self._closing for holder, _ in holders)):
+                    raise Refused(errno.EAGAIN)
+                if waits and self._table.would_deadlock(claim, call.range):
+                    raise Refused(errno.EDEADLK)
+                await self._changed.wait()
+                continue
+            async with self.links[claim].turn:
+                if await self._try(claim, call, waits=waits):
+                    return
             if not waits:
                 raise Refused(errno.EAGAIN)
-            await self._unlocked.wait()
-        self.held[handle_id] = wanted
 
-    def unlock(self, handle_id: int) -> None:
-        """Drop the lock of a handle, if it has one."""
-        if self.held.pop(handle_id, None) is not None:
-            self._unlocked.set()
-            self._unlocked = asyncio.Event()
+    async def _try(self, claim: Claim, call: LockCall, *, waits: bool) -> bool:
+        """Take a range unless another owner has it. The leader may let that wait for some seconds."""
+        session, before = self.links[claim].session, claim.ranges
+        ranges, path = _limited(with_range(before, call.range)), claim.path if before else self._path_of(claim.node)
+        await self._store_before(claim, ranges)
+        kept = common(before, ranges)
+        try:
+            try:
+                quiet_s = await session.set(_key(claim, path), ranges, waits=waits) if path else 0.0
+            except ResourceExhausted as error:
+                raise Refused(errno.ENOLCK, str(error)) from None
+            except (Unimplemented, NotFound) as error:
+                if before:
+                    raise
+                if isinstance(error, Unimplemented):
+                    once(log, logging.WARNING, _ONLY_LOCAL)
+                path, quiet_s = "", 0.0
+            if quiet_s is None:
+                kept = session.granted(_key(claim, path)).ranges
+            if quiet_s is None or self._table.in_the_way(claim, call.range):
+                return False
+            claim.node, claim.handle_id = self._files.handle(call.handle_id).node, call.handle_id
+            self._record(claim, ranges, path)
+            if path and not covers(before, ranges):
+                self._expire_statuses(quiet_s)
+                await self._files.catch_up(call.handle_id)
+            kept = ranges
+        finally:
+            session.reduce(_key(claim, path), kept)
+            if kept != claim.ranges:
+                self._record(claim, kept, path)
+        await self._follow_name(claim)
+        return True
+
+    async def _unlock(self, claim: Claim, first: int = 0, last: int = LAST_BYTE, *, stores: bool = True) -> None:
+        """Give up a range, also if that raises because its file cannot be stored, or the lock was lost."""
+        if not claim.ranges:
+            return
+        link = self.links[claim]
+        async with link.turn:
+            if (ranges := _limited(without(claim.ranges, first, last))) == claim.ranges:
+                return
+            failure = None
+            try:
+                if stores:
+                    await self._store_before(claim, ranges)
+            except (AlluxioError, OSError) as error:  # the draft has discarded its changes
+                failure = error
+            try:
+                if claim.path:
+                    await link.session.set(_key(claim, claim.path), ranges)
+            finally:
+                self._record(claim, ranges, claim.path)
+            if failure is not None:
+                raise failure
+
+    async def _end(self, claim: Claim) -> None:
+        if claim in self.links:
+            with self._using(claim):
+                try:
+                    await self._unlock(claim)
+                except (AlluxioError, OSError) as error:
+                    log.warning('The lock of "%s" has ended with an error: %s', claim.node.name, error)
+
+    async def _store_before(self, claim: Claim, ranges: Ranges) -> None:
+        """Follow rule 1 for a claim that is to keep only these ranges."""
+        if claim.path and not covers(ranges, exclusive(claim.ranges)):
+            if self._storing:
+                await asyncio.wait(self._storing)
+            if claim.node.is_dirty:
+                await asyncio.shield(quiet_task(self._files.sync(claim.node)))
+
+    def _expire_statuses(self, quiet_s: float) -> None:
+        """Drop what this mount and the kernel remember of files, if that may be from before a lock's last release."""
+        tree, now_s = self._tree, monotonic()
+        timeout_s = max(tree.options.attr_timeout, tree.options.open_timeout)
+        if quiet_s < timeout_s:
+            OwnChanges.record()
+            for node in tree.nodes:
+                is_remembered = node.known_s > now_s - timeout_s and node.known_s >= node.changed_s
+                if is_remembered and node.attributes.kind != stat.S_IFDIR and not node.is_dirty:
+                    node.changed_s = now_s
+                    self.expire(node.id)
+
+    async def _follow_name(self, claim: Claim) -> None:
+        """Move a lock to the path that its file has now. If another host has locked that one, it counts as lost."""
+        if claim.path and claim.path != (path := self._path_of(claim.node)):
+            session, old = self.links[claim].session, _key(claim, claim.path)
+            if path:
+                await session.copy(old, _key(claim, path))
+            self._record(claim, claim.ranges, path)
+            with contextlib.suppress(AlluxioError):  # the session repeats it
+                await session.set(old, ())
 
 
-def _is_one_file(one: Node, other: Node) -> bool:
-    if one is other or one.is_deleted or other.is_deleted:
-        return one is other
-    return one.name == other.name and one.last_parent is other.last_parent
+def name_of(handle_id: int, owner: int) -> str:
+    """Return the name of a new claim. It is the same if the mount's next process repeats the request."""
+    return f"{handle_id:x}.{owner:x}"
+
+
+def _key(claim: Claim, path: str) -> LockKey:
+    return LockKey(path, claim.name, claim.is_flock)
+
+
+def _limited(ranges: Ranges) -> Ranges:
+    if len(ranges) > RANGES_MAX:
+        raise Refused(errno.ENOLCK, f"A process can lock {RANGES_MAX} separate ranges of a file. Lock larger ones.")
+    return ranges

@@ -35,11 +35,12 @@ from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.ops.files import Files, is_writing
 from pyalluxio.fuse.ops.listing import Listing, Listings
-from pyalluxio.fuse.ops.locks import Held
+from pyalluxio.fuse.ops.locks import Locks, SavedLock, name_of
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery import repeated
 from pyalluxio.fuse.rules.logs import Log
 from pyalluxio.fuse.rules.versions import NO_FILE_ID
+from pyalluxio.wire.sessions import LAST_BYTE, Range
 
 log = logging.getLogger(__name__)
 
@@ -80,7 +81,7 @@ class _File(Struct, array_like=True, gc=False):
     pid: int
     writes: bool
     has_failed: bool = False  # later writes would leave a gap
-    is_lock_exclusive: bool | None = None  # None: it has no lock
+    is_lock_exclusive: bool | None = None  # its flock(2), for processes of formats 1 and 2; None: it has none
     is_published: bool = False  # see `Draft`
     backing_id: int = 0  # see `Passthrough`
 
@@ -101,6 +102,7 @@ class _Record(Struct, omit_defaults=True, gc=False):
     closed_file: int = 0
     closed_directory: int = 0
     reply: Reply | None = None
+    locks: list[SavedLock] = []
 
 
 class Continuation:
@@ -111,6 +113,7 @@ class Continuation:
         memory: SharedMemory,
         tree: Tree,
         files: Files,
+        locks: Locks,
         listings: Listings,
         passthrough: Passthrough,
         local_users: LocalUsers | None,
@@ -119,6 +122,7 @@ class Continuation:
         self._tree = tree
         self._nodes = tree.nodes
         self._files = files
+        self._locks = locks
         self._listings = listings
         self._passthrough = passthrough
         self._local_users = local_users
@@ -175,6 +179,8 @@ class Continuation:
             else:
                 record.dropped_nodes.append(node.id)
                 self._lost.discard(node.id)
+        if self._locks.unsaved:
+            record.locks, self._locks.unsaved = [*self._locks.unsaved.values()], {}
         if self._memory.needs_snapshot:
             self._save_all(record.reply)
         else:
@@ -189,7 +195,9 @@ class Continuation:
         elif op == Op.RELEASEDIR:
             record.closed_directory = handle_id
         elif op in protocol.LOCKING and handle_id in self._open_files:  # a failure may have cost it another lock
-            held = self._files.locks.held.get(handle_id)
+            held = next(
+                (one for each in self._locks.of_handle(handle_id) if each.is_flock for one in each.ranges), None
+            )
             self._open_files[handle_id].is_lock_exclusive = None if held is None else held.is_exclusive
             record.files.append(self._open_files[handle_id])
         elif number:
@@ -218,7 +226,10 @@ class Continuation:
     def _save_all(self, reply: Reply | None) -> None:
         nodes = [self._saved(node) for node in self._nodes]
         directories = [_saved_directory(*each) for each in self._listings.open.items()]
-        self._memory.restart_log(self._encode(_Record(nodes, [*self._open_files.values()], directories, reply=reply)))
+        locks = [self._locks.saved(claim) for claim in self._locks.links]
+        self._memory.restart_log(
+            self._encode(_Record(nodes, [*self._open_files.values()], directories, reply=reply, locks=locks))
+        )
         self._nodes.unsaved.clear()
 
     def _saved(self, node: Node) -> _Node:
@@ -244,7 +255,7 @@ class Continuation:
         taken   the requests that it has not answered
         copies  the descriptors that the supervisor has kept, by number
         """
-        nodes, files, directories, reply = self._read_log()
+        nodes, files, directories, locks, reply = self._read_log()
         taken = [request for request in taken if reply is None or request.id != reply.request_id]
         self._repeated = {request.id for request in taken if request.op not in _READING}
         first_id = self._memory.generation * IDS_PER_PROCESS
@@ -285,7 +296,9 @@ class Continuation:
                     node = self._nodes[file.node_id]
                     self._files.restore(file.id, node, file.pid, writes=writes, is_published=file.is_published)
                 if file.is_lock_exclusive is not None:
-                    self._files.locks.held[file.id] = Held(self._nodes[file.node_id], file.is_lock_exclusive)
+                    name, whole = name_of(file.id, file.id), (Range(0, LAST_BYTE, file.is_lock_exclusive),)
+                    locks.setdefault(name, SavedLock(file.id, True, name, file.id, file.pid, whole))
+        self._locks.restore(each for each in locks.values() if each.ranges and each.handle_id in self._open_files)
         for directory in directories:
             if directory.user in users and directory.node_id in self._nodes:
                 with acting_as(users[directory.user]):
@@ -313,21 +326,23 @@ class Continuation:
             log.warning("%s cannot be continued: %s", self._name_of(node), error)
             node.is_dirty = False
 
-    def _read_log(self) -> tuple[list[_Node], list[_File], list[_Directory], Reply | None]:
+    def _read_log(self) -> tuple[list[_Node], list[_File], list[_Directory], dict[str, SavedLock], Reply | None]:
         nodes: dict[int, _Node] = {}
         files: dict[int, _File] = {}
         directories: dict[int, _Directory] = {}
+        locks: dict[str, SavedLock] = {}
         reply = None
         for record in map(msgpack.Decoder(_Record).decode, self._memory.records()):
             nodes.update((node.id, node) for node in record.nodes)
             files.update((file.id, file) for file in record.files)
             directories.update((directory.id, directory) for directory in record.directories)
+            locks.update((lock.name, lock) for lock in record.locks)
             for node_id in record.dropped_nodes:
                 nodes.pop(node_id, None)
             files.pop(record.closed_file, None)
             directories.pop(record.closed_directory, None)
             reply = record.reply
-        return [*nodes.values()], [*files.values()], [*directories.values()], reply
+        return [*nodes.values()], [*files.values()], [*directories.values()], locks, reply
 
     def _restore_nodes(self, saved_nodes: list[_Node]) -> None:
         nodes = self._nodes
