@@ -7,6 +7,7 @@ import json
 import os
 import random
 import shutil
+import tempfile
 import time
 import uuid
 from collections.abc import Iterator
@@ -20,8 +21,8 @@ from pyalluxio.cli.bench.loads import MB
 
 from bench import peers
 from bench.bucket import BUCKET
-from bench.interfaces import INTERFACES, NO_SHORT_CIRCUIT, WRITE_TYPE, Client, boto, drop_pages, mount
-from bench.meters import in_threads, seconds
+from bench.interfaces import INTERFACES, LOCAL_CLIENT, NO_SHORT_CIRCUIT, WRITE_TYPE, Client, boto, drop_pages, mount
+from bench.meters import cost_of, in_threads, seconds
 from bench.runner import Cell, Way, benchmark
 from bench.site import TIMEOUT_S, Site, output_of
 
@@ -64,37 +65,53 @@ def write_synced(folder: Path, name: str, content: bytes) -> None:
         os.fsync(file.fileno())
 
 
-by_network = partial(mount, properties=NO_SHORT_CIRCUIT)
-CACHE_ONLY = Way("mount with `MUST_CACHE`", partial(by_network, options="write_type=MUST_CACHE"))
+def touch_memory(site: Site, size_bytes: int) -> None:
+    """Use page cache and free it again: a virtual machine takes five times as long for pages that were long unused."""
+    with tempfile.TemporaryFile(dir=site.new_folder()) as file:
+        file.truncate(size_bytes)
+        while file.read(MB):
+            pass
+
+
 CHECKPOINT_WAYS = {
     "disk": peers.DISK,
-    "cache": CACHE_ONLY,
-    "mount": Way("mount with default options", by_network),
+    "local": Way("mount on a worker's host", partial(mount, properties=LOCAL_CLIENT)),
+    "mount": Way("mount on another host", partial(mount, properties=NO_SHORT_CIRCUIT)),
+    "unstaged": Way(
+        "mount on another host, with `staging_size=0,direct_io`",
+        partial(mount, properties=NO_SHORT_CIRCUIT, options="staging_size=0,direct_io"),
+    ),
     "rclone": Way("rclone", peers.rclone),
     "direct": Way("boto3, straight to the final keys", uploader),
 }
 
 
-@benchmark(CHECKPOINT_WAYS, is_fresh=True)
-def checkpoint(site: Site, way: Way) -> Iterator[Cell]:
-    """A checkpoint of 1 GB, written as 8 shards at once and an index, and the rename of its folder."""
-    shards = {f"shard-{number}": random.randbytes(site.scaled(1024 * MB) // SHARDS) for number in range(SHARDS)}
+@benchmark(CHECKPOINT_WAYS, loads=("written", "stored"), is_fresh=True)
+def checkpoint(site: Site, way: Way, load: str) -> Iterator[Cell]:
+    """A checkpoint of 1 GB, written as 8 shards at once and an index, and the rename of its folder.
+
+    Mounts have the write type ASYNC_THROUGH. The load `stored` also waits for the bucket.
+    """
+    shards = {f"shard-{number}": random.randbytes(site.scaled(MB)) * (1024 // SHARDS) for number in range(SHARDS)}
     index = json.dumps(list(shards)).encode()
     site.is_read_only, site.cache_bytes = False, site.scaled(8192, 1024) * MB
     client = way.start(site)
     folder, write = ("step.tmp", partial(write_synced, client.folder)) if client.folder else ("step", client.write)
 
-    began_s = time.perf_counter()
-    if client.folder:
-        (client.folder / folder).mkdir()
-    in_threads(SHARDS, lambda name: write(f"{folder}/{name}", shards[name]), shards)
-    write(f"{folder}/index.json", index)
-    rename_s = seconds(os.rename, client.folder / folder, client.folder / "step") if client.folder else 0
-    yield Cell(way.title, "the job continues after", time.perf_counter() - began_s)
-    yield Cell(way.title, "of which the rename takes", rename_s)
-    if way.start is by_network:
-        os.getxattr(client.folder / "step", "system.alluxio.persisted")  # waits, as a job would
-    if way not in (peers.DISK, CACHE_ONLY):
+    def save() -> None:
+        if client.folder:
+            (client.folder / folder).mkdir()
+        in_threads(SHARDS, lambda name: write(f"{folder}/{name}", shards[name]), shards)
+        write(f"{folder}/index.json", index)
+        if client.folder:
+            (client.folder / folder).rename(client.folder / "step")
+
+    touch_memory(site, site.scaled(4096) * MB)
+    began_s, cost = time.perf_counter(), cost_of(save, client.pids)
+    yield Cell(way.title, "the job continues after", cost.wall_s)
+    for role, cpu_s in cost.cpu_s.items():
+        yield Cell(way.title, role, cpu_s, table="CPU time until then")
+    if load == "stored" and way is not peers.DISK:
         until_stored(site, {f"step/{name}": len(content) for name, content in {**shards, "index.json": index}.items()})
         yield Cell(way.title, "the bucket has it after", time.perf_counter() - began_s)
 

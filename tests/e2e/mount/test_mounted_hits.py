@@ -1,4 +1,4 @@
-"""What a cached read costs a mount with default options, in counts, and that the savings hide no change."""
+"""What a cached read and a large write cost a default mount, in counts, and that the savings hide no change."""
 
 from __future__ import annotations
 
@@ -216,3 +216,24 @@ def test_a_hung_worker_delays_only_the_reads_that_need_it(mount: Mounted, cluste
         finally:
             os.kill(cluster.worker.pid, signal.SIGCONT)
         assert waiting.result(60) == LARGE
+
+
+def test_a_megabyte_of_a_checkpoint(mount: Mounted, fs: FileSystem) -> None:
+    """It takes one request, one step on a thread for the staged copy, and goes to the worker's socket as it came."""
+    fs.create_directory("/step", mode=0o777)
+    size_mb, content = 48, LARGE * 3
+
+    def uses_a_link() -> bool:
+        (mount.here / "step/first").write_bytes(LARGE[:MB])
+        return not counts(mount)["steps of gRPC"]
+
+    counts(mount)
+    wait_until(uses_a_link, what="a link to the worker")
+    with (mount.here / "step/shard").open("wb", buffering=0) as file:
+        file.write(b"a header, as in safetensors")
+        file.write(content)
+    print(used := counts(mount))
+    assert used["WRITE"] <= size_mb + 3 and used["thread switches"] <= size_mb
+    assert not used["steps of gRPC"] and not used["copies of staged bytes"]
+    assert used["masters"] < 20 and used["Python calls"] < 400 * size_mb
+    assert fs.read_bytes("/step/shard") == b"a header, as in safetensors" + content

@@ -10,6 +10,7 @@ import asyncio
 import json
 import sys
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from types import FrameType
 from typing import Any
 
@@ -18,6 +19,8 @@ from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.protocol import Op
 from pyalluxio.fuse.ops.metadata import Metadata
 from pyalluxio.fuse.read import cached_reads
+from pyalluxio.fuse.write.staging import Staged
+from pyalluxio.wire.client.channel import Stream
 from pyalluxio.wire.links.read_link import ReadLink
 
 COUNTS = "system.counts"
@@ -25,6 +28,9 @@ _COUNTED = {
     MasterClient._acquire.__code__: "masters",
     ReadLink.ask.__code__: "workers",
     Connection.write_reply.__code__: "replies",
+    Stream.write.__code__: "steps of gRPC",
+    ThreadPoolExecutor.submit.__code__: "thread switches",
+    Staged.read.__code__: "copies of staged bytes",
     cached_reads._settle.__code__: "in threads",
 }
 _counts: Counter[str] = Counter()

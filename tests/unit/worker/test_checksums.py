@@ -272,8 +272,8 @@ async def test_bytes_that_change_on_their_way_are_refused(
 ) -> None:
     """A worker that computed its checksums from them would defend the damage for ever."""
     worker, source = await workers.add(is_lent=is_lent, has_block=False), await workers.add()
-    framed = frames.write_request
-    monkeypatch.setattr(frames, "write_request", lambda data: framed(bytes(data)[::-1]))
+    write = Stream.write
+    monkeypatch.setattr(Stream, "write", lambda self, message, tail=b"": write(self, message, bytes(tail)[::-1]))
     stored = ufs_file_command(ufs_path=f"{worker.ufs}/new", mount_id=MOUNT_ID, owner="", group="", mode=0o644)
     for command in (block_command(A, tier=0, medium="", pin=False, space=Space(100)), stored):
         writer = await RemoteWriter.open(worker.channel, command, LIMITS)

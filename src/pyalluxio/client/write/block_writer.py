@@ -14,7 +14,7 @@ import errno
 import os
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
 from pyalluxio.wire.blocks import frames
@@ -24,6 +24,9 @@ from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2, version_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import version_service
+
+if TYPE_CHECKING:
+    from pyalluxio.wire.links.link_stream import LinkStream
 
 # A local writer that does not know its length reserves this much, and doubles that by steps of up to the second size.
 RESERVE_BYTES_MIN, RESERVE_MORE_BYTES_MAX = 1 << 20, 8 << 20
@@ -70,7 +73,7 @@ class RemoteWriter:
     `content_hash` is set by `close` when the under storage reports one.
     """
 
-    def __init__(self, stream: Stream, command: Any, limits: WriteLimits) -> None:
+    def __init__(self, stream: Stream | LinkStream, command: Any, limits: WriteLimits) -> None:
         self._stream = stream
         self._command = command
         self._limits = limits
@@ -87,7 +90,11 @@ class RemoteWriter:
 
         So a worker that is full or out of descriptors refuses before any byte is sent, and the caller loses nothing.
         """
-        stream = await channel.stream(method(WORKER, "WriteBlock"))
+        try:
+            async with asyncio.timeout(limits.data_timeout_s):
+                stream = await channel.bulk_stream(method(WORKER, "WriteBlock"))
+        except TimeoutError:
+            raise DeadlineExceeded(f"The worker did not accept a stream in {limits.data_timeout_s:g} s.") from None
         writer = cls(stream, command, limits)
         try:
             async with writer._sending():
@@ -106,7 +113,7 @@ class RemoteWriter:
                 part = data[start : start + size]
                 if self._is_compared:
                     self._crc = crc32c(part, self._crc)
-                await self._stream.write(frames.write_request(part))
+                await self._stream.write(frames.write_request_header(len(part)), part)
                 self.position += len(part)
 
     async def copy(self, data: memoryview, block_id: int, offset: int) -> None:

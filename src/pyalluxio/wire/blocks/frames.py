@@ -85,6 +85,11 @@ def write_request(data: memoryview | bytes) -> bytes:
     return b"".join((_header(_WRITE_CHUNK, len(data)), data))
 
 
+def write_request_header(length: int) -> bytes:
+    """Return the bytes of a WriteRequest that come before `length` bytes of data."""
+    return _header(_WRITE_CHUNK, length)
+
+
 @lru_cache(maxsize=64)
 def _header(chunk: int, length: int) -> bytes:
     """Return the bytes before the data of a message; cached: nearly all chunks of a stream have the same length."""

@@ -1,4 +1,4 @@
-"""The requests and replies with which Python programs read from a worker. Pure: no I/O.
+"""The requests and replies with which Python programs read from a worker, and write to it. Pure: no I/O.
 
 A *read link* is a TCP connection to the port that a worker offers at a login. Its client sends `PREFACE` and waits for
 the same bytes. Then come the handshake of TLS, if that is on, and a GREETING. A link carries one request at a time, so
@@ -12,6 +12,11 @@ a thread can use it without a lock, and TCP alone paces a long reply.
     BLOCK      ReadRequest, whose range is ignored  the range; less of it at the end of the block
     PATH       cluster's id and a path, in UTF-8    the file's status as text, and the range if that is cached there
     STOP       none                                 none; ends the reply that is under way, if any, after a whole frame
+    CALL       the head of a direct call            MISS; or an empty frame, one with each response as text, and a last
+
+A CALL carries a streaming RPC, such as WriteBlock, without the copies of gRPC. After the first frame, the client sends
+each request behind its length (`MESSAGE`), and then `END_OF_REQUESTS`. Closing the link cancels the call, and a link
+is not used again after an error. With TLS these calls stay on gRPC, since a link would copy each record, too.
 
 A range of a few bytes and the stream of a whole block are the same request. The range of a PATH counts in the file,
 from its end if the offset is negative, and is cut at that end. It is sent only if it lies in one block and fits into
@@ -35,7 +40,9 @@ PREFACE: Final = b"\xff\xff\xff\xffrd2\n"
 
 # kind, flags, length of the id, length of the subject, block id or stamp, offset, length
 REQUEST: Final = struct.Struct("<BHHIqqq")
-GREETING, BLOCK, PATH, STOP = range(4)
+GREETING, BLOCK, PATH, STOP, CALL = range(5)
+MESSAGE: Final = struct.Struct("<I")
+END_OF_REQUESTS: Final = 0xFFFFFFFF
 SUBJECT_BYTES_MAX: Final = 64 << 10
 
 # The flags of BLOCK.

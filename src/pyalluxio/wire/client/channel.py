@@ -44,6 +44,7 @@ from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.status import from_rpc_error
 
 if TYPE_CHECKING:
+    from pyalluxio.wire.links.link_stream import LinkStream
     from pyalluxio.wire.links.read_link import ReadLink
     from pyalluxio.wire.links.read_links import ReadLinks
 
@@ -358,7 +359,10 @@ class Channel:
         return found
 
     def _note_request(self, error: AlluxioError, headers: Headers) -> None:
-        error.add_note(f"This was request {headers[0][1]} to {self.address}.")
+        error.add_note(self._note_for(headers))
+
+    def _note_for(self, headers: Headers) -> str:
+        return f"This was request {headers[0][1]} to {self.address}."
 
     async def _explained(self, known: AlluxioError, error: Any) -> AlluxioError:
         """Return the error for a failed call; another one than `known` if the reason is TLS."""
@@ -418,6 +422,18 @@ class Channel:
             metadata = await self._metadata(authenticated)
         call = self._stub(rpc)(timeout=timeout_s, metadata=metadata)
         return Stream(self, rpc, call, raw, metadata)
+
+    async def bulk_stream(self, rpc: Method) -> Stream | LinkStream:
+        """Like `stream`, for large requests: on a read link if there is one. The caller sets a deadline."""
+        with self._calling():
+            metadata = await self._metadata(True)
+        if self._read_links is not None and (link := await self._read_links.take_for_call()) is not None:
+            from pyalluxio.wire.links.link_stream import LinkStream
+
+            stream = LinkStream(link, rpc, self._note_for(metadata))
+            if await stream.begin(metadata):
+                return stream
+        return await self.stream(rpc)
 
     async def close(self, *, waits: bool = False) -> None:
         """Half-close the authentication stream, so that the server forgets the channel, and disconnect.
@@ -483,9 +499,9 @@ class Stream:
         self._raw = raw
         self._headers = headers
 
-    async def write(self, message: Any) -> None:
-        """Send a message, or its bytes; waits for flow control. Raises the server's error if it ended the call."""
-        if not await self.write_unless_ended(message):
+    async def write(self, message: Any, tail: bytes | memoryview = b"") -> None:
+        """Send a message, or its bytes and `tail`; waits for flow control. Raises the error that has ended the call."""
+        if not await self.write_unless_ended(message + tail if tail else message):
             raise await self._error()
 
     async def write_unless_ended(self, message: Any) -> bool:

@@ -11,6 +11,7 @@ import asyncio
 import select
 import socket
 import ssl
+import struct
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from time import monotonic
@@ -53,6 +54,7 @@ class ReadLink:
 
     when_late: WhenLate | None = None
     timeout_s = 0.0
+    has_call = False  # its owner is a `LinkStream`
     was_used = True  # since its pool last looked
     # Of the latest frame.
     marks, file_bytes, stamp, text = LAST, 0, 0, b""
@@ -80,10 +82,15 @@ class ReadLink:
         """Whether all of the reply has left the socket."""
         return self._is_between_replies
 
+    @property
+    def has_input(self) -> bool:
+        """Whether bytes or the end of the connection have arrived."""
+        return bool(self._poll.poll(0))
+
     async def ask(self, request: bytes) -> None:
         """Send a request. Raises LinkFailed."""
         self._is_between_replies, self.marks, self._rest = False, 0, _NOTHING
-        await self._send(request)
+        await self.send(request)
 
     async def next_frame(self) -> bool:
         """Receive the head and the text of a frame; return False for a miss.
@@ -164,14 +171,14 @@ class ReadLink:
     async def finish(self, *, stops: bool) -> None:
         """Wait for the end of the reply, and drop its bytes. With `stops` the worker ends it early."""
         if stops and not self.marks & LAST:
-            await self._send(read_frames.request(read_frames.STOP))
+            await self.send(read_frames.request(read_frames.STOP))
         dropped = memoryview(bytearray(SPAN_BYTES if stops else 1))
         while await self.fill(dropped):
             pass
 
     def release(self) -> None:
         """Leave the link to the next reader. One with an unfinished reply is closed, which cancels that."""
-        self.when_late, self.was_used, self._rest = None, True, _NOTHING
+        self.when_late, self.was_used, self.has_call, self._rest = None, True, False, _NOTHING
         if self._is_between_replies and (idle := self.idle) is not None:
             idle.append(self)
         else:
@@ -184,6 +191,13 @@ class ReadLink:
 
     __del__ = close
 
+    def reset(self) -> None:
+        """Like `close`, but the worker learns of it ahead of the bytes that it has not taken yet."""
+        self.has_call = False
+        with suppress(OSError):
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.close()
+
     def interrupt(self) -> None:
         """Make the reads of its owner fail, who then closes it."""
         with suppress(OSError):
@@ -191,7 +205,7 @@ class ReadLink:
 
     async def greet(self, greeting: bytes, context: ssl.SSLContext | None, server_name: str) -> None:
         """Join a login, on the event loop. Raises the worker's refusal; LinkFailed; OSError."""
-        await self._send(PREFACE)
+        await self.send(PREFACE)
         await self._receive(echo := self._head[: len(PREFACE)])
         if bytes(echo) != PREFACE:
             raise self._failed("it is not the port of a worker")
@@ -210,10 +224,11 @@ class ReadLink:
 
     # --- the socket -------------------------------------------------------------------------------------------------
 
-    async def _send(self, data: bytes) -> None:
+    async def send(self, data: bytes | memoryview, flags: int = 0) -> None:
+        """Return when the socket has taken all bytes. Raises LinkFailed."""
         while True:
             try:
-                data = data[self._socket.send(data, self._send_flags) :]
+                data = data[self._socket.send(data, self._send_flags | flags) :]
             except _NOT_READY:
                 pass
             except OSError as error:

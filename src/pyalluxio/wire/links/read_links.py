@@ -5,6 +5,8 @@ Rule 2: a read without a link uses gRPC. If a firewall blocks the port, only the
         attempts run in the background.
 Rule 3: links end with their login, and when they are not used. They take at most a quarter of a process's descriptors.
 Rule 4: a forked child closes its copies, so that it neither uses the links of its parent nor keeps them open.
+Rule 5: streaming calls keep their links for long, so they take at most half of them. They fail soon after their login,
+        whose keepalive notices a worker that hangs.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from typing import Any
 
 from pyalluxio.portable import at_fork
 from pyalluxio.wire.auth.tls import Tls, files_of
+from pyalluxio.wire.links.direct_link import LAST_CALLS_S
 from pyalluxio.wire.links.read_link import ReadLink, close_all
 from pyalluxio.wire.links.socket_waits import connect
 from pyalluxio.wire.threads import in_thread
@@ -36,6 +39,10 @@ IDLE_S = 60.0
 LINKS_MAX = 4096
 
 _ALL: set[weakref.ref[ReadLink]] = set()  # of this process
+
+
+def _links_max() -> int:
+    return min(LINKS_MAX, os.sysconf("SC_OPEN_MAX") // 4)
 
 
 def _all_links() -> list[ReadLink]:
@@ -86,13 +93,19 @@ class ReadLinks:
                 if self._open_at_s or not (await asyncio.wait([task], timeout=OPEN_WAIT_S))[0]:
                     self._open_at_s = self._loop.time() + OPEN_TIMEOUT_S
 
+    async def take_for_call(self) -> ReadLink | None:
+        """Like `take`, for a streaming call."""
+        calls_max = _links_max() // 2
+        is_full = len(_ALL) >= calls_max and sum(link.has_call for link in _all_links()) >= calls_max
+        return None if is_full or self._tls is not None else await self.take()
+
     def _may_open(self) -> bool:
         if self._is_ended or self._loop.time() < self._open_at_s:
             return False
         may_signal = self._tls is not None or not hasattr(socket, "MSG_NOSIGNAL")
         if may_signal and signal.getsignal(signal.SIGPIPE) == signal.SIG_DFL:  # the program would end with its worker
             return False
-        if len(_ALL) < min(LINKS_MAX, os.sysconf("SC_OPEN_MAX") // 4):
+        if len(_ALL) < _links_max():
             return True
         with suppress(IndexError):
             max((link.idle or [] for link in _all_links()), key=len, default=[]).pop(0).close()
@@ -167,6 +180,8 @@ class ReadLinks:
             link.idle = None
             if interrupts:
                 link.interrupt()
+            elif link.has_call and not self._loop.is_closed():
+                self._loop.call_later(LAST_CALLS_S, link.interrupt)
         close_all(self.idle)
         if not self._loop.is_closed():
             for task in self._opening:

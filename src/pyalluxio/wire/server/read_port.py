@@ -11,6 +11,7 @@ Rule 5: a link ends when it has neither sent nor taken anything for the idle tim
 Rule 6: with fair queueing, each request and each further frame waits for its user's turn, and a handshake for that of
         its host.
 Rule 7: nothing follows the last frame of a reply, not even an error: it would pass for the reply to the next request.
+Rule 8: a streaming call (`link_call.py`) may pause as long as its login lasts. Such calls get half of the places.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import os
 import socket
 import ssl
 from collections.abc import Callable, Coroutine
+from contextlib import closing
 from operator import attrgetter
 from typing import Any, Final
 
@@ -30,16 +32,28 @@ from pyalluxio.wire.auth.sasl import ANONYMOUS
 from pyalluxio.wire.auth.tls import ServerContexts
 from pyalluxio.wire.blocks import read_frames
 from pyalluxio.wire.blocks.checksums import Bytes
-from pyalluxio.wire.blocks.read_frames import BLOCK, GREETING, LAST, MARKS_AT, PATH, REQUEST, STOP, SUBJECT_BYTES_MAX
-from pyalluxio.wire.budget import Account, Budget
+from pyalluxio.wire.blocks.read_frames import (
+    BLOCK,
+    CALL,
+    GREETING,
+    LAST,
+    MARKS_AT,
+    PATH,
+    REQUEST,
+    STOP,
+    SUBJECT_BYTES_MAX,
+)
+from pyalluxio.wire.budget import CALL_BYTES, Account, Budget
+from pyalluxio.wire.links.call_frames import parse_head
 from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server import open_files
 from pyalluxio.wire.server.call_times import now_s
 from pyalluxio.wire.server.direct_port import CANCELLED_WITHIN_S, GREETING_BYTES_MAX, GREETING_TIMEOUT_S, channel_of
 from pyalluxio.wire.server.dispatcher import Dispatcher
 from pyalluxio.wire.server.engine import Gate, ServerOptions
-from pyalluxio.wire.server.handlers import Call
+from pyalluxio.wire.server.handlers import Call, Handler
 from pyalluxio.wire.server.http2.listening import peer_name
+from pyalluxio.wire.server.link_call import LinkCall
 
 log = logging.getLogger(__name__)
 
@@ -79,6 +93,8 @@ class ReadPort:
         self.times = {kind: dispatcher.times.of(name) for kind, name in CALL_NAMES.items()}
         self.contexts = None if options.tls is None else ServerContexts(options.tls, is_http2=True)
         self.links: set[ReadLink] = set()
+        self.calls: dict[ReadLink, LinkCall] = {}
+        self.message_bytes_max = options.inbound_message_bytes_max
         self.ungreeted: dict[ReadLink, float] = {}  # with the times of their arrival, the oldest first
         self.tasks: set[asyncio.Task[None]] = set()
         self.is_stopping = False
@@ -98,7 +114,7 @@ class ReadPort:
 
     def admit(self, link: ReadLink) -> None:
         """Give a place to a link that has greeted, by rule 4. Raises Unavailable."""
-        if len(self.links) >= min(LINKS_MAX, open_files.share(DESCRIPTORS_SHARE)):
+        if len(self.links) >= _links_max():
             idle = min((each for each in self.links if not each.is_busy), key=attrgetter("used_s"), default=None)
             if idle is None:
                 raise Unavailable(f"This process has {len(self.links)} busy read links, the maximum; use gRPC.")
@@ -123,7 +139,9 @@ class ReadPort:
         for link in [link for link, since_s in self.ungreeted.items() if at_s - since_s > GREETING_TIMEOUT_S]:
             link.drop(f"it has not greeted within {GREETING_TIMEOUT_S:g} s")
         for link in list(self.links):
-            if (rested_s := at_s - link.used_s) < 2 * SWEEP_S:
+            if link in self.calls:
+                self.calls[link].check_client()
+            elif (rested_s := at_s - link.used_s) < 2 * SWEEP_S:
                 self.gate.note_use(link.channel_id)
             elif rested_s > self._idle_s or (link.may_rest is not None and not link.may_rest()):
                 link.drop(f"its client has rested for {rested_s:.0f} s")
@@ -249,7 +267,7 @@ class ReadLink:
         turns = self._port.turns
         while len(data) >= _PREFIX_BYTES and self._descriptor >= 0:
             kind, flags, name_bytes, subject_bytes, number, offset, length = REQUEST.unpack_from(data)
-            is_usual = GREETING < kind <= STOP and subject_bytes <= SUBJECT_BYTES_MAX and name_bytes <= NAME_BYTES_MAX
+            is_usual = GREETING < kind <= CALL and subject_bytes <= SUBJECT_BYTES_MAX and name_bytes <= NAME_BYTES_MAX
             if not (is_usual and self.channel_id) and (error := self._fault(kind, name_bytes, subject_bytes)):
                 self._marks = 0
                 self._end(error.status, str(error))
@@ -271,6 +289,10 @@ class ReadLink:
                     break
             self.used_s = began_s = now_s()
             self._marks = 0
+            if kind == CALL:
+                self._begin_call(data[subject_at:end])
+                data, has_turn = data[end:], False
+                continue
             try:
                 if kind == GREETING:
                     rest: Rest | None = self._greet(data[subject_at:end])
@@ -323,9 +345,39 @@ class ReadLink:
     # --- replies that wait ------------------------------------------------------------------------------------------
 
     def _begin_task(self, kind: int, name: bytes, rest: Rest) -> None:
-        self.is_busy = True
         self.call = Call(self.identity, self.channel_id, ((HEADER, name.decode(errors="replace")),), self)
-        self._task = task = self._port.loop.create_task(self._finish(CALL_NAMES[kind], rest))
+        self._start(self._finish(CALL_NAMES[kind], rest))
+
+    def _begin_call(self, head: bytes) -> None:
+        port, (path, headers) = self._port, parse_head(head)
+        handler, account = port.dispatcher.handlers.get(path), Account(port.budget, self._account.user)
+        has_room = len(port.calls) < _links_max() // 2 and account.hold_small(2 * CALL_BYTES + len(head))
+        if handler and handler.authenticated and handler.method.client_streaming and has_room and not self.is_encrypted:
+            self.call = Call(self.identity, self.channel_id, headers, self)
+            port.calls[self] = LinkCall(self, self._socket, account, port.message_bytes_max)
+            self._start(self._serve(handler, account))
+            self.send(read_frames.head(0))
+        else:
+            account.close()
+            self.send(read_frames.refusal(read_frames.MISS))
+
+    async def _serve(self, handler: Handler, account: Account) -> None:
+        stream = self._port.calls[self]
+        try:
+            with closing(account):
+                await self._port.dispatcher.serve(handler, self.call, stream)
+            await stream.finish()
+        except BaseException:
+            self.drop("its call was cancelled")
+            raise
+        finally:
+            del self._port.calls[self]
+        self.used_s = now_s()
+        self._listen()
+
+    def _start(self, work: Rest) -> None:
+        self.is_busy = True
+        self._task = task = self._port.loop.create_task(work)
         self._port.tasks.add(task)
         task.add_done_callback(self._task_ended)
 
@@ -448,6 +500,10 @@ class ReadLink:
             self._port.loop.remove_writer(self._descriptor)
             self._account.hold_reply(0)
             self._wake.set()
+
+
+def _links_max() -> int:
+    return min(LINKS_MAX, open_files.share(DESCRIPTORS_SHARE))
 
 
 async def _raise(error: Exception) -> None:
