@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
@@ -50,10 +51,12 @@ class Space(NamedTuple):
 
     planned_bytes  its length if `file_bytes` is known, else what it probably will not exceed
     file_bytes     the length of its file, if that is known
+    full_bytes     the block size of its file
     """
 
     planned_bytes: int
     file_bytes: int | None = None
+    full_bytes: int = sys.maxsize
 
 
 class BlockWriter(Protocol):
@@ -308,6 +311,7 @@ class LocalBlockWriter:
         self._request = request
         self._descriptor = descriptor
         self._reserved_bytes: int = request.space_to_reserve
+        self._full_bytes = sys.maxsize
         self._limits = limits
         self._count = count
         self.position = 0
@@ -361,7 +365,7 @@ class LocalBlockWriter:
             stream.cancel()
             raise
         writer = cls(stream, request, descriptor, limits, count)
-        writer.is_source = reply.isSource
+        writer.is_source, writer._full_bytes = reply.isSource, space.full_bytes
         writer._checksums = Checksums() if reply.takesChecksums else None
         return writer
 
@@ -370,7 +374,7 @@ class LocalBlockWriter:
         missing = self.position + len(data) - self._reserved_bytes
         if missing > 0:
             planned_rest = self._request.plannedBytes - self._reserved_bytes
-            step = min(self._reserved_bytes, RESERVE_MORE_BYTES_MAX)
+            step = min(self._reserved_bytes, RESERVE_MORE_BYTES_MAX, self._full_bytes - self._reserved_bytes)
             await self._reserve(max(missing, min(step, planned_rest) if planned_rest > 0 else step))
         for attempts_left in reversed(range(FULL_DISK_ATTEMPTS_MAX)):
             try:

@@ -159,8 +159,8 @@ class StreamedWrite:
         attempt, expected_bytes = self._attempt, self._attempt.expected_bytes
         planned_bytes = min(attempt.block_size_bytes, attempt.settings.reserve_bytes)
         if expected_bytes is None or expected_bytes <= self.position:
-            return Space(planned_bytes)
-        return Space(min(planned_bytes, expected_bytes - self.position), expected_bytes)
+            return Space(planned_bytes, None, attempt.block_size_bytes)
+        return Space(min(planned_bytes, expected_bytes - self.position), expected_bytes, attempt.block_size_bytes)
 
     def _cancel_blocks(self) -> None:
         for block in (*self._filled, self._current):
