@@ -88,6 +88,7 @@ nav:
           - The Python client: operate/python-client.md
           - The S3 endpoint: operate/s3.md
           - A mounted folder: operate/mounted-folder.md
+          - Locks across hosts: operate/locks.md
           - Spark, Hadoop, Trino: operate/clients.md
       - Connect your storage:
           - Under storage: operate/under-storage.md

@@ -303,8 +303,12 @@ def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
         host.run("alluxio down")
         assert not host.folders()
         host.run("alluxio up")
+        writer = host.start("cd 'new/my data'; exec 8< written 9> unfinished; flock 8; echo; cat")
+        assert writer.stdout is not None and writer.stdout.readline() == "\n"
         host.at(user.home / "new/my data").crash()
-        assert host.run("alluxio up > /dev/null; cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
+        mounted.finish(writer)
+        host.run("alluxio up; cd 'new/my data'; test ! -e unfinished; flock --nonblock written true")
+        assert host.run("cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
 
 
 @mounted.needs_fuse

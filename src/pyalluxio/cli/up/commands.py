@@ -161,6 +161,7 @@ def up(
             slow_storage.write_sample(folder / DEMO)
         is_as_before = storage is None
         storage = cache.call(partial(cache.attach, wanted=storage)) or next(reversed(cache.storages.values()), None)
+        cache.end_dead_mounts()
         if not is_as_before:
             cache.folders = {each: path for each, path in cache.folders.items() if mount_table.at(each)}
         cache.save()

@@ -21,6 +21,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
@@ -358,6 +359,18 @@ class HostCache:
             await asyncio.sleep(5 * POLL_S)
 
     # --- mounted folders
+
+    def end_dead_mounts(self) -> None:
+        """Free the locks and incomplete files of this cache's mounts that no longer run."""
+        from pyalluxio.client.masters.session import client_name
+
+        async def end(fs: AsyncFileSystem, folder: str) -> None:
+            await fs.context.session.end_dead(client_name(folder))
+
+        for folder in self.folders:
+            found = mount_table.at(folder)
+            if found is None or mount_table.state_of(found)[0] == mount_table.CRASHED:
+                self.call(partial(end, folder=folder))
 
     def mount_folder(self, folder: str, path: str, options: str | None) -> None:
         """Mount a path at a local folder, unless it is there with these options and the cache's write type.
