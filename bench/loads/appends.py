@@ -14,7 +14,7 @@ from bench.interfaces import INTERFACES, WRITE_TYPE, Client
 from bench.loads.writes import until_stored
 from bench.meters import seconds
 from bench.runner import Cell, Tables, Way, benchmark
-from bench.site import Site
+from bench.site import TIMEOUT_S, Site
 
 RECORD = b"x" * 49 + b"\n"
 NEW_FILE = "a new small file"
@@ -32,13 +32,18 @@ def append(client: Client, name: str) -> None:
         file.write(RECORD)
 
 
+def persist(site: Site, name: str = "logs") -> None:
+    client = site.once(WAYS["python"].start, ASYNCHRONOUS)
+    client.library.persist(f"{client.top}/{name}", wait_s=TIMEOUT_S)
+
+
 def write_logs(site: Site) -> dict[str, str]:
     """Return the names of logs by their titles. The last block of the long one is nearly full."""
     client, size_mb = site.once(WAYS["python"].start, ASYNCHRONOUS), site.scaled(1023)
     client.write("logs/short", os.urandom(1000))
     with client.library.open(f"{client.top}/logs/long", "wb") as file:
         file.writelines([os.urandom(MB)] * size_mb)
-    until_stored(site, {"logs/short": 1000, "logs/long": size_mb * MB})
+    persist(site)
     return {"an append to 1 kB": "logs/short", f"an append to {size_mb:,} MB": "logs/long"}
 
 
@@ -51,8 +56,8 @@ def ratios(tables: Tables) -> Iterator[Cell]:
 
 @benchmark(WAYS, rounds=3, derive=ratios)
 def appends(site: Site, way: Way) -> Iterator[Cell]:
-    """The mean time of an append of 50 bytes with `ASYNC_THROUGH`, beside that of a new file with them."""
-    site.is_read_only, site.cache_bytes = False, site.scaled(3072, 256) * MB
+    """The mean time of an append of 50 bytes with `ASYNC_THROUGH`, beside that of a new file with them; on a folder."""
+    site.has_bucket, site.is_read_only, site.cache_bytes = False, False, site.scaled(3072, 256) * MB
     logs, client, count = site.once(write_logs), site.once(way.start, ASYNCHRONOUS), site.scaled(100, 3)
     for title, name in logs.items():
         for _ in range(count):
@@ -60,7 +65,7 @@ def appends(site: Site, way: Way) -> Iterator[Cell]:
     names = [f"logs/{uuid.uuid4().hex}" for _ in range(count)]
     for name in names:
         yield Cell(way.title, NEW_FILE, 1000 * seconds(client.write, name, RECORD), "{:.1f} ms", summary=fmean)
-    until_stored(site, dict.fromkeys(names, len(RECORD)))
+    persist(site, names[-1])
 
 
 @benchmark(WAYS)

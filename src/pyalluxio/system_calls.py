@@ -38,6 +38,12 @@ def pidfd_send_signal(descriptor: int, number: int) -> None:
     _call("syscall", _PIDFD_SEND_SIGNAL, descriptor, number, 0, 0)
 
 
+def copy_file_range(source: int, target: int, count: int, source_offset: int) -> int:
+    """Copy bytes to the position of another file, within the kernel; return their number."""
+    ctypes, _ = _library()
+    return _call("copy_file_range", source, ctypes.byref(ctypes.c_int64(source_offset)), target, 0, count, 0)
+
+
 def pread_into(descriptor: int, view: memoryview, offset: int, flags: int = 0) -> int:
     """Read into `view` as `os.preadv` does, which is faster and therefore used if it takes the flags."""
     if not flags or hasattr(os, "RWF_NOWAIT"):

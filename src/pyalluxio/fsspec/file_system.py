@@ -555,8 +555,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         _require_mode(path, mode)
         options = options and without_text_options(options)
         if mode == "ab":
-            append, run = self._appending(path, options), partial(self.run, _awaited)
-            return AppendingFile(path, append, run, self.post, autocommit=autocommit)
+            append = self._appending(path, options)
+            return AppendingFile(path, append, lambda work: self.run(lambda: work), self.post, autocommit=autocommit)
         if default_cache is not None:  # the name that s3fs has for it, and dask uses
             options.setdefault("cache_type", default_cache)
         return AlluxioFile(
@@ -810,10 +810,6 @@ def batched(path: Any, is_recursive: bool) -> contextlib.AbstractContextManager[
     """Return the context for a `cat`, which leads to no guesses if it may name several files."""
     is_many = len(path) > 1 if isinstance(path, list) else has_magic(stringify_path(path))
     return reading_many() if is_many or is_recursive else contextlib.nullcontext()
-
-
-async def _awaited(work: Awaitable[None]) -> None:
-    await work
 
 
 def without_text_options(options: dict[str, Any]) -> dict[str, Any]:

@@ -210,7 +210,7 @@ class UfsWriter(ABC):
         """Begin with the content of the file that this one is to replace, without a transfer. Call it first.
 
         Returns how many of its bytes the store has copied; the caller writes the rest. That is 0 if the store cannot
-        copy, or if the file at `path` does not have this length and hash.
+        copy, or if the file at `path` does not have this length and hash, as a fingerprint spells it.
         """
         return 0
 

@@ -9,9 +9,11 @@ import hashlib
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from pyalluxio.client.write.attempt import Attempt
 from tests.peer import official
 from tests.peer.shells import OfficialShells
 from tests.support.e2e import cluster
@@ -279,3 +281,16 @@ def check_runner(served: Cluster, tmp_path: Path, short_circuit: str) -> None:
     printed = official.run(tmp_path, properties, official.TEST_RUNNER, "--directory", f"/runner-{short_circuit}")
     assert printed.count("Passed the test!") == 24, printed
     assert "Failed" not in printed
+
+
+def test_a_file_that_has_grown_is_read(fs: Shell, served: Cluster, folder: str, tmp_path: Path) -> None:
+    """Its last block's file is longer than the block after an append was given up, and local clients open that file."""
+    path, content = f"{folder}/log", bytes(range(256)) * 6000
+    with served.file_system() as client:
+        for data in (content, b"one", b"two"):
+            client.append(path, data, block_size_bytes=1 << 20)
+        with mock.patch.object(Attempt, "complete", side_effect=KeyError), pytest.raises(KeyError):
+            client.append(path, b"given up")
+    for short_circuit in ("true", "false"):
+        fs("copyToLocal", path, str(tmp_path / short_circuit), user_short_circuit_enabled=short_circuit)
+        assert (tmp_path / short_circuit).read_bytes() == content + b"onetwo"

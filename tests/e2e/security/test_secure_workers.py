@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager
 from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -192,6 +193,30 @@ async def test_no_call_reaches_another_users_file(either: SecureCluster) -> None
         assert both.results[0].status == Status.PERMISSION_DENIED and hers.path not in both.results[0].error
         assert both.results[1].response.chunk.data == OWN
         assert await alice.read_bytes(hers.path) == SECRET == Path(hers.ufs_path).read_bytes()
+
+
+async def test_an_append_needs_both_permissions_and_shares_only_its_own_file(site: SecureCluster) -> None:
+    """A new file that could name any other as its start would show that file's bytes."""
+    async with client(site, "alice") as alice, client(site, "bob") as bob, worker_channel(site, "bob") as channel:
+        path, content = f"/open-{next(_numbers)}/log", LARGE * 2
+        await alice.create_directory(path.removesuffix("/log"), mode=0o777)
+        hers = await alice.append(path, content, write_type="CACHE_THROUGH")
+        for mode in (0o644, 0o622):
+            await alice.set_attribute(path, mode=mode)
+            with pytest.raises(PermissionDenied):
+                await bob.append(path, OWN)
+        his_new, _ = await begun(bob, "bob", "MUST_CACHE")
+        request = links.ExtendBlocksRequest(
+            fileId=his_new.fileId, sourceFileId=hers.file_id, sourceLength=hers.length, blockBytes=hers.length
+        )
+        with pytest.raises(PermissionDenied):
+            await call(channel, BLOCK_LINKS, "ExtendBlocks", request)
+        await alice.set_attribute(path, mode=0o666)
+        with mock.patch.object(bob, "open_file", side_effect=AssertionError("the old bytes are sent again")):
+            for write_type in ("CACHE_THROUGH", "ASYNC_THROUGH"):
+                await bob.append(path, OWN, write_type=write_type)
+        assert await alice.read_bytes(path) == content + OWN * 2
+        assert (await alice.get_status(path)).owner == "alice"
 
 
 async def test_the_limits_of_a_token_reach_the_worker(either: SecureCluster) -> None:

@@ -387,3 +387,25 @@ def test_a_marker_is_deleted_above_keys_that_the_cluster_has_not_seen(front: Fro
     front.service.put(front.name, "log/other")
     front.s3.delete_object(Bucket=front.name, Key="log/")
     assert front.stored() == ["log/other"]
+
+
+# --- appends -------------------------------------------------------------------------------------------------------
+
+
+def test_the_bucket_copies_the_old_part_of_a_long_log(front: Front) -> None:
+    """After a few images, each scalar of TensorBoard uploaded megabytes."""
+    fs, path, content = front.fs, f"/{front.name}/log", os.urandom(6 << 20)
+    fs.append(path, content, write_type="CACHE_THROUGH", xattr={"s3_content_type": b"text/plain"})
+    for write_type in ("CACHE_THROUGH", "ASYNC_THROUGH", "THROUGH"):
+        front.requests()
+        fs.append(path, write_type.encode(), write_type=write_type)
+        content += write_type.encode()
+        if write_type == "ASYNC_THROUGH":
+            fs.persist(path, wait_s=60)
+        assert sum(len(each.body) for each in front.recorder.requests) < 10_000
+        assert "GET log" not in front.requests()
+        assert front.content("log") == fs.read_bytes(path) == content
+    assert front.service.client.head_object(Bucket=front.name, Key="log")["ContentType"] == "text/plain"
+    front.service.put(front.name, "log", theirs := os.urandom(len(content)))
+    fs.append(path, b"more", write_type="CACHE_THROUGH")
+    assert front.content("log") == fs.read_bytes(path) == theirs + b"more"

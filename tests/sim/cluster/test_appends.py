@@ -6,6 +6,7 @@ import asyncio
 import io
 from collections.abc import Awaitable, Callable
 from itertools import pairwise
+from typing import Any
 
 import pytest
 
@@ -42,6 +43,7 @@ class Growing(Cluster):
         self.properties["alluxio.user.block.size.bytes.default"] = str(BLOCK_BYTES)
         self.content = b""
         self.uploads: list[float] = []
+        self.when_stored: Callable[[], None] | None = None  # called once, at the next upload
         self._script = script
 
     async def _make_trouble(self) -> None:
@@ -57,6 +59,9 @@ class Growing(Cluster):
         super().object_changed(key)
         if key == KEY:
             self.uploads.append(self.now_s)
+            if self.when_stored is not None:
+                self.after(0.0, self.when_stored)
+                self.when_stored = None
 
     async def grow(
         self, fs: AsyncFileSystem, length: int, write_type: str = "ASYNC_THROUGH", **options: object
@@ -291,5 +296,55 @@ def test_conditions_and_marks() -> None:
         async with await fs.create_file("/logs/open"):
             with pytest.raises(FileIncomplete):
                 await fs.append("/logs/open", b"d")
+
+    Growing(script).run()
+
+
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+@pytest.mark.parametrize("lost", ["leader", "reply"])
+def test_an_append_is_stored_once_if_its_upload_has_no_known_outcome(write_type: str, lost: str) -> None:
+    """A repetition would double the record, or the log would be moved aside as a conflict with its own first part."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        def strike() -> None:
+            if lost == "leader":
+                cluster.faults.kill(cluster.leader().process)
+            else:
+                cluster.bucket.is_away = True
+                cluster.after(0.2, setattr, cluster.bucket, "is_away", False)
+
+        await cluster.grow(fs, 300_000, "CACHE_THROUGH")
+        origin_id, cluster.when_stored = (await fs.get_status(LOG)).origin_id, strike
+        cluster.bucket.delay_s = 0.1
+        await cluster.grow(fs, 10, write_type)
+        await fs.persist(LOG)
+        while cluster.when_stored is not None:
+            await cluster.grow(fs, 10, write_type)
+            await asyncio.sleep(0.05)
+        cluster.bucket.delay_s = 0
+        await cluster.grow(fs, 10, write_type, if_origin_id=origin_id)
+        await cluster.check(fs)
+
+    Growing(script).run()
+
+
+def test_a_stored_append_on_which_another_has_built_is_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A new leader has given its object a file, and the next append is persisted before its writer hears of that."""
+    complete = Attempt.complete
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        async def complete_late(*arguments: Any) -> None:
+            monkeypatch.undo()
+            cluster.after(0.0, cluster.faults.kill, cluster.leader().process)
+            await (other := Client(cluster, "other", "admin", cluster.rng)).connect()
+            async with other.fs:
+                await other.fs.append(LOG, b" cached", write_type="ASYNC_THROUGH")
+                await other.fs.persist(LOG, wait_s=60)
+            await complete(*arguments)
+
+        await fs.append(LOG, b"first", write_type="CACHE_THROUGH")
+        monkeypatch.setattr(Attempt, "complete", complete_late)
+        await fs.append(LOG, b" stored", write_type="CACHE_THROUGH")
+        assert cluster.bucket.content(KEY) == b"first stored cached"
 
     Growing(script).run()

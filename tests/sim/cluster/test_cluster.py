@@ -21,16 +21,22 @@ import pytest
 
 from pyalluxio.ufs.reserved_paths import overflow_path
 from tests.sim.checker import Violation
-from tests.sim.cluster import damage, disks, shared, truth
+from tests.sim.cluster import damage, disks, logs, shared, truth
 from tests.sim.cluster.checker import CHECKS
 from tests.sim.cluster.cluster import SETTLED, Cluster
 from tests.sim.cluster.forgetful import CONTINUED, FORGOTTEN, ForgetfulCluster
 from tests.sim.cluster.history import Content
+from tests.sim.cluster.logs import LoggingCluster
 from tests.sim.cluster.shared import SharedCluster
 from tests.sim.cluster.workload import OPERATIONS, Client, key_of
 from tests.support.scale import IS_FULL
 
-FIXED = {Cluster: 150 if IS_FULL else 6, SharedCluster: 150 if IS_FULL else 3, ForgetfulCluster: 150 if IS_FULL else 2}
+FIXED = {
+    LoggingCluster: 150 if IS_FULL else 2,
+    Cluster: 150 if IS_FULL else 6,
+    SharedCluster: 150 if IS_FULL else 3,
+    ForgetfulCluster: 150 if IS_FULL else 2,
+}
 EXTRA_MAX = 100
 FAILURES_SHOWN = 3
 OUTAGE_S = 3.0
@@ -66,6 +72,7 @@ EXPECTED = {
         *(f"fault: {each}" for each in FAULTS),
         *(f"done: {each}" for each in OPERATIONS),
     ),
+    LoggingCluster: (logs.ONE_ORDER, "done: add_record", "done: read_log"),
     ForgetfulCluster: (FORGOTTEN, CONTINUED),
     SharedCluster: (
         *truth.CHECKS,
@@ -90,7 +97,7 @@ def seeds(kind: type[Cluster], seen: Counter[str]) -> Iterator[int]:
             yield seed
 
 
-@pytest.mark.parametrize("kind", [Cluster, SharedCluster, ForgetfulCluster])
+@pytest.mark.parametrize("kind", [Cluster, SharedCluster, ForgetfulCluster, LoggingCluster])
 def test_data_is_safe_at_every_step_and_nothing_leaks(kind: type[Cluster]) -> None:
     """Data is lost or mixed only in rare orders of events, such as a reply that is lost while a file is replaced."""
     reports = []

@@ -10,33 +10,29 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import options as request_options
 from pyalluxio.client.append import marks
 from pyalluxio.client.append.extension import Extension, NewBytes, SameWorkers
+from pyalluxio.client.append.failures import Failures
 from pyalluxio.client.append.marks import Mark
 from pyalluxio.client.options import WRITE_TYPES, one_of
-from pyalluxio.client.write import placement
 from pyalluxio.client.write.attempt import WriteOptions
 from pyalluxio.client.write.plan import WRITTEN_THROUGH
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import (
-    Aborted,
     AlluxioError,
     AlreadyExists,
-    DeadlineExceeded,
     FileIncomplete,
     FileReplaced,
     InvalidArgument,
     IsDirectory,
     NotFound,
-    ResourceExhausted,
-    Unavailable,
 )
-from pyalluxio.retry import Retry, now_s
+from pyalluxio.retry import now_s
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
@@ -45,8 +41,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-# The loser of a race has the next turn at the master, so it does not pause before its first repetitions.
-REPEATED_AT_ONCE = 3
 # A file that lacks a replica is copied as a whole to get it back. That may fail for minutes while a worker is dead.
 REPAIR_PAUSE_S = 60.0
 _NOT_FOR_APPENDS = ("overwrite", "length_bytes")
@@ -110,49 +104,29 @@ class Appender:
                 self._locks[path] = lock, count
 
     async def _until_done(self, target: Target, new: NewBytes, mark: Mark, options: dict[str, Any]) -> Appended:
-        races, failures, lost_count = self._fs._master.retry(), Retry(placement.RESTARTS), 0
-        failed: set[WorkerAddress] = set()
-        doubt: tuple[FileInfo, AlluxioError] | None = None  # the first attempt whose outcome is unknown
-        is_cache_full = False
+        failures = Failures(self._fs._master.retry())
         while True:
             old = await self._status(target)
             if old is not None and self._has_taken_place(old, mark):
                 return Appended(old.file_id, old.origin_id, old.length)
-            if doubt is not None and not _would_show(old, doubt[0]):
-                raise Unavailable(
-                    f"{target.path} was replaced while the outcome of an append to it was unknown. Read it to learn "
-                    f"whether it has the bytes. The append had failed with: {doubt[1]}"
-                ) from doubt[1]
+            failures.require_certainty(old)
             target.check(old)
             if old is None:
                 try:
                     return await self._create(target.path, new, mark, options)
                 except AlreadyExists:
-                    if (lost_count := lost_count + 1) > REPEATED_AT_ONCE and not await failures.wait():
+                    if not await failures.may_repeat():
                         raise
-                    continue
-            if not new.length:
+            elif not new.length:
                 return Appended(old.file_id, old.origin_id, old.length)
-            writing, holders = await self._plan(old, new, options, failed, is_cache_full=is_cache_full)
-            extension = Extension(self._fs, old, new, writing, holders)
-            try:
-                return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
-            except AlluxioError as error:
-                log.debug("An append to %s has failed, and may be repeated: %s", target.path, error)
-                is_lost = isinstance(error, Aborted | AlreadyExists)
-                if extension.may_have_won and not is_lost and (writing.is_through or not isinstance(error, NotFound)):
-                    doubt = doubt or (old, error)
-                if is_lost:
-                    if (lost_count := lost_count + 1) > REPEATED_AT_ONCE and not await races.wait():
+            else:
+                extension = Extension(self._fs, old, new, *await self._plan(old, new, options, failures))
+                try:
+                    return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
+                except AlluxioError as error:
+                    log.debug("An append to %s has failed, and may be repeated: %s", target.path, error)
+                    if not await failures.may_repeat_after(extension, error):
                         raise
-                elif isinstance(error, ResourceExhausted) and writing.may_overflow and not is_cache_full:
-                    is_cache_full = True
-                elif extension.failed.intersection(holders):
-                    failed |= extension.failed
-                elif isinstance(error, NotFound) and lost_count < REPEATED_AT_ONCE:
-                    lost_count += 1  # the leader has changed, and the new one does not know the unfinished version
-                elif not (_may_pass(error, extension) and await failures.wait()):
-                    raise
 
     def _has_taken_place(self, status: FileInfo, mark: Mark) -> bool:
         if mark.writer_id != self._last_mark.writer_id:
@@ -197,13 +171,7 @@ class Appender:
         return Appended(file_ids[-1], file_ids[-1], new.length)
 
     async def _plan(
-        self,
-        old: FileInfo,
-        new: NewBytes,
-        options: dict[str, Any],
-        failed: Collection[WorkerAddress],
-        *,
-        is_cache_full: bool,
+        self, old: FileInfo, new: NewBytes, options: dict[str, Any], failures: Failures
     ) -> tuple[WriteOptions, list[WorkerAddress]]:
         """Return how the next version is written, and the workers that extend their blocks for it."""
         context = self._fs._context
@@ -216,11 +184,11 @@ class Appender:
         workers = await context.workers()
         # Both versions count towards a worker's capacity until the old one is freed.
         is_too_long = bool(workers) and all(each.capacity_bytes < 2 * old.length + new.length for each in workers)
-        if kind == "ASYNC_THROUGH" and wait_ms != -1 and (is_cache_full or is_too_long):
+        if kind == "ASYNC_THROUGH" and wait_ms != -1 and (failures.is_cache_full or is_too_long):
             kind = "THROUGH"
         durable = options.get("replication_durable") or defaults.replication_durable
         replicas = max(1, old.replication_min, durable if kind == "ASYNC_THROUGH" else 1)
-        serving = {each.address for each in workers}
+        serving, failed = {each.address for each in workers}, failures.workers_without(old)
         holders = [each for each in _holders(old) if each not in failed]
         if not serving.issuperset(holders):  # a worker has joined, or is being decommissioned
             serving = {each.address for each in await context.workers(fresh=True)}
@@ -237,13 +205,3 @@ def _holders(file: FileInfo) -> list[WorkerAddress]:
         return []
     common = set.intersection(*({location.address for location in block.locations} for block in file.blocks))
     return [location.address for location in file.blocks[-1].locations if location.address in common]
-
-
-def _would_show(found: FileInfo | None, extended: FileInfo) -> bool:
-    """Return whether the file that was `found` would have the mark of a successful append to an older version."""
-    return found is not None and found.extends(extended) and marks.reach_back_to(found, extended.length)
-
-
-def _may_pass(error: AlluxioError, extension: Extension) -> bool:
-    """Return whether a repetition may help. Calls of the master have been repeated until their deadline already."""
-    return isinstance(error, NotFound) or (isinstance(error, Unavailable | DeadlineExceeded) and bool(extension.failed))

@@ -111,7 +111,7 @@ class Extension:
     """The next version of `old`.
 
     holders        workers that have all its blocks, and are to have those of the new version
-    failed         those of them that have not extended it
+    failed         the workers that have failed it
     may_have_won   it has failed after a step that may still make it the file at its path
     """
 
@@ -121,16 +121,16 @@ class Extension:
         self, fs: PathCalls, old: FileInfo, new: NewBytes, options: WriteOptions, holders: Sequence[WorkerAddress]
     ) -> None:
         self._fs = fs
-        self._old = old
+        self.old = old
         self._new = new
-        self._options = options
-        self._holders = holders
+        self.options = options
+        self.holders = holders
         self.failed: set[WorkerAddress] = set()
         self.may_have_won = False
 
     async def run(self, mark: marks.Mark) -> int:
         """Write the version and return its id. Raises Aborted or AlreadyExists if the path has another file by now."""
-        old, options, context = self._old, self._options, self._fs._context
+        old, options, context = self.old, self.options, self._fs._context
         file = await NewFile.create(context, old.path, self._creating(mark))
         attempt = self._attempt = _Attempt(context, file, options)
         attempt.first_block_id, attempt.workers.can_start_over = file.only_block_id, True
@@ -149,7 +149,7 @@ class Extension:
 
     def _creating(self, mark: marks.Mark) -> Any:
         """Return the options of CreateFile. They repeat the old attributes for masters that do not pass them on."""
-        old, options = self._old, self._options
+        old, options = self.old, self.options
         xattr = appends.inherited(old.xattr) | attributes.of_copy(old.xattr)
         creating = request_options.create_file(
             self._fs._defaults_at(old.path),
@@ -165,15 +165,15 @@ class Extension:
         )
         creating.lengthBytes, creating.withAllBlocks = old.length + self._new.length, options.is_cached
         creating.persistenceWaitTime, creating.appenderId = options.persistence_wait_ms, mark.writer_id
-        creating.appenderSendsBytes = self._new.length + (0 if self._holders and not options.is_through else old.length)
+        creating.appenderSendsBytes = self._new.length + (0 if self.holders and not options.is_through else old.length)
         return creating
 
     # --- the cache --------------------------------------------------------------------------------------------------
 
     async def _cache(self) -> None:
         """Give workers the blocks of the new version."""
-        old, new, attempt, shared_bytes = self._old, self._new, self._attempt, 0
-        if self._holders and attempt.first_block_id is not None:
+        old, new, attempt, shared_bytes = self.old, self._new, self._attempt, 0
+        if self.holders and attempt.first_block_id is not None:
             if new.length <= appends.EXTENSION_BYTES_MAX:
                 await self._extend(bytes(await new.read(0, new.length)))
                 return
@@ -192,7 +192,7 @@ class Extension:
 
     async def _extend(self, data: bytes) -> None:
         """Call ExtendBlocks on all holders. As for any new block, one replica is enough."""
-        old, attempt, timeout_s = self._old, self._attempt, self._attempt.limits.data_timeout_s
+        old, attempt, timeout_s = self.old, self._attempt, self._attempt.limits.data_timeout_s
         request = ExtendBlocksRequest(
             fileId=attempt.file.created.file_id,
             sourceFileId=old.file_id,
@@ -214,16 +214,16 @@ class Extension:
                 return error
             return None
 
-        errors = [error for error in await asyncio.gather(*map(extend, self._holders)) if error is not None]
-        if len(errors) == len(self._holders):
+        errors = [error for error in await asyncio.gather(*map(extend, self.holders)) if error is not None]
+        if len(errors) == len(self.holders):
             raise errors[0]
 
     # --- the storage ------------------------------------------------------------------------------------------------
 
     async def _write_through(self) -> str | None:
         """Store the new version, and return its content hash."""
-        old, attempt = self._old, self._attempt
-        if self._options.is_cached and (self._holders or old.length < CACHED_AGAIN_BYTES_MAX):
+        old, attempt = self.old, self._attempt
+        if self.options.is_cached and (self.holders or old.length < CACHED_AGAIN_BYTES_MAX):
             try:
                 await self._cache()
             except FileReplaced:
@@ -245,7 +245,7 @@ class Extension:
 
     async def _send_from(self, position: int, write: Write) -> None:
         """Send the new version from a position in the old one."""
-        old = self._old
+        old = self.old
         if position < old.length:
             try:
                 async with await self._fs.open_file(old.path, status=old, read_type="NO_CACHE") as reader:

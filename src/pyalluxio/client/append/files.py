@@ -51,6 +51,7 @@ class PendingBytes:
             if self._written is None:
                 self._written = tempfile.SpooledTemporaryFile(IN_MEMORY_BYTES_MAX, prefix="alluxio-append-")  # noqa: SIM115
             self._written.write(data)
+            self._written.flush()  # or a forked child would write its copy of the buffer into the same file
             self.position += count
         return count
 

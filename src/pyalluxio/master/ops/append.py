@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from pyalluxio.errors import FailedPrecondition
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED, UpdateInodeEntry, UpdateInodeFileEntry, XAttrStrategy
-from pyalluxio.master.ops import checks, older_version
+from pyalluxio.master.ops import checks, older_version, pin_quotas
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.state import acl as acls
 from pyalluxio.master.state import intents
@@ -41,10 +41,10 @@ class Extends(Struct, frozen=True):
         return cls(*map(int, xattr[EXTENDS].split())) if xattr and EXTENDS in xattr else None
 
 
-def check(context: ReadContext, path: str) -> None:
+def check(context: ReadContext, path: str, length_bytes: int) -> None:
     """Check that the caller may append to what a path has. It may have to read the old bytes, and send them again.
 
-    Raises:  AccessDenied.  FailedPrecondition: the file is incomplete.
+    Raises:  AccessDenied.  FailedPrecondition: the file is incomplete.  OutOfSpace: a quota for pins.
     """
     found = lookup(context.tx, path)
     checks.check_parent_permission(context, found, acls.WRITE)
@@ -55,6 +55,7 @@ def check(context: ReadContext, path: str) -> None:
     checks.check_writer(context, found, is_own=found.inode.owner == context.user)
     if not found.inode.completed:
         raise FailedPrecondition(f'Cannot append to "{path}": it is still being written. Wait until it is closed.')
+    pin_quotas.check_growth(context, path, found.inode, length_bytes)
 
 
 def take_over(context: OpContext, old: Inode | None, new_id: int, path: str) -> None:

@@ -28,7 +28,7 @@ from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import StepResult, UfsResults
 from pyalluxio.master.state.inode_tree import lookup
-from pyalluxio.master.state.intents import TARGET
+from pyalluxio.master.state.intents import EXTENDS, TARGET
 from pyalluxio.master.state.tx import INODES
 
 NO_FILE = -1
@@ -110,6 +110,9 @@ def finish(context: OpContext, completion: CompleteFileRequest, move: RenameRequ
             f'"{move.new_path}" was stored, but another writer has replaced it in the cache, perhaps unaware of it. '
             "Read the file to learn whether it has your change."
         )
+    if not stored.fingerprint and EXTENDS in (inode.xattr or ()):
+        # Such a writer may have been persisted over this object since. The marks of the file tell an appender.
+        raise FailedPrecondition(f'"{move.new_path}" was stored, but another version has replaced it. Read it again.')
     if is_newer_here or not stored.fingerprint:
         # The write took place, and a later one has followed it.
         context.remember(move.operation_id, inode.parent_id)

@@ -15,6 +15,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import older_version, persist_done
 from pyalluxio.master.ops.ufs_steps import PublishPersisted
 from pyalluxio.ufs import Condition, ConditionFailed, UfsWriter
+from pyalluxio.ufs.fingerprint import written_hash
 
 
 class WrittenVersion(UfsWriter):
@@ -31,6 +32,7 @@ class WrittenVersion(UfsWriter):
         self._mount_id = mount_id
         self._temp_path = temp_path
         self._length_bytes = length_bytes
+        self._content_hash = ""
         self._fence = master.pipeline.fence()
 
     async def write(self, data: bytes | memoryview) -> None:
@@ -40,6 +42,7 @@ class WrittenVersion(UfsWriter):
         written = await self._master.under_storages.of_mount(self._mount_id).status(self._temp_path)
         if written is None:
             raise UfsError(f"{self._temp_path} was deleted before it could be published.")
+        self._content_hash = written.content_hash or ""
         return written.content_hash
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
@@ -52,7 +55,8 @@ class WrittenVersion(UfsWriter):
         result = (await self._master.under_storages.carry_out(plan, self._fence)).at(last.path)
         if result.error is not None:
             raise ConditionFailed(result.error) if result.is_taken else UfsError(result.error)
-        return older_version.hash_in(result.fingerprint)
+        published_hash = older_version.hash_in(result.fingerprint)
+        return self._content_hash if published_hash == written_hash(self._content_hash) else published_hash
 
     async def abort(self) -> None:
         """Do nothing: the temporary file belongs to the caller."""

@@ -16,12 +16,14 @@ import socket
 import stat
 from collections.abc import Callable, Sequence
 
+from pyalluxio import system_calls
 from pyalluxio.errors import (
     AlluxioError,
     AlreadyExists,
     UfsFileDoesNotExist,
 )
 from pyalluxio.path import is_temporary
+from pyalluxio.ufs.fingerprint import written_hash
 from pyalluxio.ufs.interface import (
     ABSENT,
     DEFAULT_DIRECTORY,
@@ -163,14 +165,16 @@ def _write_all(descriptor: int, data: bytes | memoryview, path: str) -> None:
 
 def _copy_range(descriptor: int, path: str, length_bytes: int, content_hash: str, offset: int) -> int:
     """Append a range of one version of a file; return its length. The file system may share its blocks."""
-    with contextlib.suppress(OSError, AttributeError):  # not every file system has that call, nor every Python
+    with contextlib.suppress(OSError):  # not every file system has that call
         source = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
         try:
-            count = os.copy_file_range(source, descriptor, min(COPIED_AT_ONCE_BYTES, length_bytes - offset), offset)
+            count = system_calls.copy_file_range(
+                source, descriptor, min(COPIED_AT_ONCE_BYTES, length_bytes - offset), offset
+            )
             found = os.fstat(source)
         finally:
             os.close(source)
-        if (found.st_size, content_hash_of(found)) == (length_bytes, content_hash):
+        if (found.st_size, written_hash(content_hash_of(found))) == (length_bytes, content_hash):
             return count
     os.ftruncate(descriptor, offset)
     os.lseek(descriptor, offset, os.SEEK_SET)

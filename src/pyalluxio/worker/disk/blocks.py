@@ -15,6 +15,7 @@ survive a restart. Format 1 only marked those that were to be persisted; officia
 missing or has a format below 2, all blocks are marked when the directory is opened. Format 3 adds the checksums
 (`wire.checksums`); blocks without any are read unverified until the scrub has adopted them. Format 4 adds the partial
 blocks; official and older workers delete their folder when they start, like everything else that is not a block.
+In format 5 a file may be longer than its block, whose checksums then have the length (`extensions`).
 
 Committing stores the checksums and then renames the file: a crash leaves a temporary file or checksums without a block,
 which the next start deletes, or a complete block, which it adds. Every call here may wait for a disk, so `disk.Disk`
@@ -55,7 +56,7 @@ TEMPORARY_FOLDER = ".tmp_blocks"
 PARTIAL_FOLDER, PARTIAL_SUFFIX = ".partial", ".pages"
 IDENTITY_FILE = ".worker"
 HISTORY_FILE = ".history"
-FORMAT = 4
+FORMAT = 5
 FORMAT_WITH_MARKS = 2
 SUBFOLDERS_MAX = 1024
 PERMISSIONS = 0o777

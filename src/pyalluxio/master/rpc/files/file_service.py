@@ -177,7 +177,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         if writer.if_file_id is None:
             raise InvalidArgument(f'An append to "{request.path}" needs ifFileId and hiddenUntilComplete.')
         with self._master.view(user) as context:
-            append.check(context, request.path)
+            append.check(context, request.path, writer.length_bytes)
         request.xattr = request.xattr | append.Extends(writer.if_file_id, options.persistenceWaitTime).as_xattr()
         request.xattr_propagation, request.permissions_of = XAttrPropagation.LEAF_NODE, request.path
         await self._master.published.until_looked_up(request.path)  # only the old version can record what it replaces
