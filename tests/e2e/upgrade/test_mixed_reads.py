@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from pyalluxio import FileSystem
+from pyalluxio import AsyncFileSystem
 from tests.support.e2e import cluster
 from tests.support.e2e.older_program import LAST, source_of
 from tests.support.e2e.worker_processes import calls
@@ -88,16 +88,18 @@ def test_a_client_reads_from_both_workers(site, released, client, host):
         wait_until(lambda: (calls(site.workers[1]) - before)["OpenReadLink"], 30, "a read link to the new worker")
 
 
-def test_files_on_either_worker_are_appended_to(site):
+async def test_files_on_either_worker_are_appended_to(site):
     """A released worker can neither extend blocks nor let its storage copy, and must not store the new bytes alone."""
     with site.file_system() as fs:
         workers = [worker.address for worker in fs.workers()]
     for worker in workers:
         path, content = f"/appended-{worker.rpc_port}", random.Random(1).randbytes(5_500_000)
-        with FileSystem(properties=site.client, only_workers=[f"{worker.host}:{worker.rpc_port}"]) as fs:
-            fs.write_bytes(path, content, write_type="CACHE_THROUGH")
+        async with await AsyncFileSystem.connect(
+            properties=site.client, only_workers=[f"{worker.host}:{worker.rpc_port}"]
+        ) as fs:
+            await fs.write_bytes(path, content, write_type="CACHE_THROUGH")
             for write_type in ("CACHE_THROUGH", "ASYNC_THROUGH", "ASYNC_THROUGH", "THROUGH"):
-                fs.append(path, b"more", write_type=write_type)
+                await fs.append(path, b"more", write_type=write_type)
                 content += b"more"
-                assert fs.read_bytes(path) == content
+                assert await fs.read_bytes(path) == content
         assert (site.ufs / path[1:]).read_bytes() == content

@@ -26,6 +26,7 @@ from pyalluxio.worker.rpc.extending import Extending
 from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.workload import Client, key_of
+from tests.support.scale import sample
 
 LOG = "/logs/run/events"
 KEY = key_of(LOG)
@@ -77,7 +78,9 @@ class Growing(Cluster):
         assert self.bucket.content(KEY) == self.content
 
 
-@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "MUST_CACHE", "CACHE_THROUGH", "THROUGH"])
+@pytest.mark.parametrize(
+    "write_type", sample(["ASYNC_THROUGH", "MUST_CACHE", "CACHE_THROUGH", "THROUGH"], "ASYNC_THROUGH", "CACHE_THROUGH")
+)
 def test_appends_of_every_size_keep_all_bytes(write_type: str) -> None:
     """The last block is copied, extended in its file, filled exactly, overrun, and streamed."""
 
