@@ -14,6 +14,7 @@ import asyncio
 import contextlib
 import errno
 import logging
+import math
 import os
 import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -83,6 +84,7 @@ class Files:
         self._budget = Budget(Staging(tree.options))
         self._handles: dict[int, Handle] = {}
         self._handle_ids = count(1)
+        self._continued_s = -math.inf  # when this process took the mount over
         self._drafts: dict[Node, Draft] = {}
         self._writes: dict[int, Write] = {}  # the running ones, by the id of their request
         self._restarted: dict[tuple[int, Node | None, str], float] = {}  # by thread, directory and name
@@ -150,11 +152,15 @@ class Files:
 
     def is_log(self, node: Node, flags: int = 0) -> bool:
         """Return whether the flags of a descriptor, or the option `logs`, make a file a log."""
+        return self.is_log_name(node.last_parent, node.name, flags)
+
+    def is_log_name(self, directory: Node | None, name: str, flags: int) -> bool:
+        """Like `is_log`, for a name that need not exist."""
         nodes, patterns = self._tree.nodes, self._tree.options.logs
-        if flags & os.O_APPEND or not patterns or node.last_parent is None:
+        if flags & os.O_APPEND or not patterns or directory is None:
             return bool(flags & os.O_APPEND)
-        folder = (nodes.prefix_of(node.last_parent) or "").removeprefix(nodes.prefix_of(nodes.root) or "")
-        return logs.matches(patterns.split(":"), folder + node.name)
+        folder = (nodes.prefix_of(directory) or "").removeprefix(nodes.prefix_of(nodes.root) or "")
+        return logs.matches(patterns.split(":"), folder + name)
 
     def resume_logs(self) -> None:
         """Go on storing the tails of the mount's last process."""
@@ -179,6 +185,7 @@ class Files:
     def continue_ids(self, after: int) -> None:
         """Give new handles ids above a number, up to which earlier processes have used them."""
         self._handle_ids = count(after + 1)
+        self._continued_s = monotonic() if after else -math.inf
 
     def held_here(self) -> dict[Node, Draft]:
         """Return the open files whose content the cluster does not have at their paths."""
@@ -525,7 +532,8 @@ class Files:
                 raise self.restart_open(node.last_parent, node.name, pid) from None
             with contextlib.suppress(NotFound):
                 await self._check_access(self._tree.nodes.last_path(node), reads=reads)
-        if appends and node.shown_bytes is not None and not is_last:  # only a lookup gives the kernel the new end
+        # Only a lookup gives the kernel the new end. But the mount's last process may have used up the second attempt.
+        if appends and node.shown_bytes is not None and not is_last and monotonic() > self._continued_s + RESTARTED_S:
             raise self.restart_open(node.last_parent, node.name, pid)
 
     async def _is_incomplete(self, node: Node) -> bool:

@@ -9,11 +9,13 @@ import errno
 import logging
 import math
 import os
+import secrets
 import stat
 from time import monotonic
 from typing import Any
 
 from pyalluxio import path as paths
+from pyalluxio.client.options import first_operation_id
 from pyalluxio.client.write.whole_file import write_whole
 from pyalluxio.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from pyalluxio.fuse.inodes import links
@@ -111,7 +113,7 @@ class Names:
             except AlreadyExists:
                 if flags & os.O_EXCL:
                     raise
-            if not self._files.is_restarted(parent, name, caller.pid):
+            if not (flags & os.O_APPEND or self._files.is_restarted(parent, name, caller.pid)):
                 break
             if (opened := await self._open_existing(parent, name, flags, caller)) is not None:
                 return opened
@@ -123,7 +125,15 @@ class Names:
     ) -> tuple[Node, int]:
         tree = self._tree
         async with tree.gate.using(parent):
-            writer = await tree.fs.create_file(tree.path_in(parent, name), mode=mode & 0o777, umask=umask)
+            path = tree.path_in(parent, name)
+            may_be_shared = self._files.is_log_name(parent, name, flags) and not flags & os.O_EXCL
+            if may_be_shared and await self._create_hidden(path, mode=mode & 0o777, umask=umask):
+                try:
+                    node = await self._made(parent, name, caller)
+                except NotFound:  # another client has deleted it already
+                    raise self._files.restart_open(parent, name, caller.pid) from None
+                return node, self._files.open_created(node, None, caller.pid)
+            writer = await tree.fs.create_file(path, mode=mode & 0o777, umask=umask)
             is_stored = writer.status.is_completed  # a log, by the mount's last process
             node = self._added(parent, name, Attributes.of(writer.status))
             node.attributes.is_complete = True
@@ -132,6 +142,18 @@ class Names:
                 node.attributes.owner, node.attributes.group = self._names_of(caller)
             await self._files.begin(handle_id, flags & ~os.O_TRUNC)
             return node, handle_id
+
+    async def _create_hidden(self, path: str, **options: Any) -> bool:
+        """Store an empty log that other hosts never find incomplete; return False if the masters cannot append."""
+        fs, options = self._tree.fs, {**options, "hidden": True, "length_bytes": 0}
+        # After a crash, the next process opens this file like any other, and must not wait for half of it.
+        with first_operation_id(secrets.token_bytes(16)):
+            writer = await fs.create_file(path, **options)
+        if not fs.context.master.keeps_permissions:
+            await writer.cancel()
+            return False
+        await write_whole(fs, writer, lambda file: file.write(b""), **options)
+        return True
 
     async def _open_existing(self, parent: Node, name: str, flags: int, caller: Request) -> tuple[Node, int] | None:
         """Open the file that another client has created first, if the kernel would have nothing to check."""
