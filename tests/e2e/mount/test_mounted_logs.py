@@ -133,6 +133,25 @@ def test_an_open_reader_follows_appends_and_nothing_else(job: Mounted, other: Pa
         assert (reader.read(), os.pread(reader.fileno(), 5, 0)) == (b"", b"first")
 
 
+def test_concurrent_readers_get_only_bytes_that_were_written(job: Mounted, other: Path) -> None:
+    """They share the kernel's last page while the file grows, on the writer's host and on another one."""
+    lines = [b"%d " % number * 500 for number in range(40)]
+    append(job.here / "growing", b"")
+
+    def write() -> None:
+        for line in lines:
+            append(job.here / "growing", line)
+
+    def read(folder: Path) -> None:
+        while not writing.done():
+            assert b"".join(lines).startswith((folder / "growing").read_bytes())
+        assert (folder / "growing").read_bytes() == b"".join(lines)
+
+    with ThreadPoolExecutor(4) as threads:
+        writing = threads.submit(write)
+        list(threads.map(read, [job.here, other, other]))
+
+
 def test_bytes_that_were_read_stay_when_another_host_comes_first(job: Mounted, other: Path, fs: FileSystem) -> None:
     with (job.here / "shared").open("ab", buffering=0) as log, (job.here / "shared").open("rb", buffering=0) as reader:
         log.write(b"mine 1, ")

@@ -197,9 +197,10 @@ class Nodes:
 
     def switch(self, node: Node, latest: Attributes, asked_s: float) -> None:
         """Make a clean node another version of its path. The caller has the kernel drop its pages."""
+        if not self._follows(node, latest):
+            node.shown_bytes = None
         node.attributes, node.known_s, node.parent = latest, asked_s, node.last_parent
-        node.shown_bytes = node.leased = None
-        node.was_read = False
+        node.leased, node.was_read = None, False
         self.unsaved.add(node)
 
     def add(self, parent: Node, name: str, attributes: Attributes, known_s: float) -> Node:

@@ -214,7 +214,9 @@ class Reading:
         if path is None:
             raise OutOfRange(node.name)
         file = await self._tree.fs.open_file(path)
-        if not _has_bytes(node.attributes, file.version):
+        # A write may have come since this read began, and then the node's size is not that of its stored version.
+        is_base = node.is_dirty and file.version.file_id == node.attributes.file_id
+        if not (is_base or _has_bytes(node.attributes, file.version)):
             await file.close()
             raise OutOfRange(path)
         self._adopt(file)

@@ -42,4 +42,6 @@ def after_lock(opened: Version, latest: Version, *, has_changes: bool, has_other
     if latest == opened or is_own_creation or has_changes:
         return AfterLock.STAY
     would_mix = has_other_readers and opened.size_bytes > 0 and not opened.is_continued_by(latest)
+    if would_mix and opened.file_id == NO_FILE_ID:  # an overtaken log: its appends work, and its reads fail anyway
+        return AfterLock.STAY
     return AfterLock.WAIT if would_mix else AfterLock.SWITCH
