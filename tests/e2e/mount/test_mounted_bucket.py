@@ -15,6 +15,7 @@ from uuid import uuid4
 import pytest
 
 from tests.support.e2e import cluster, mounted, proxy
+from tests.support.scale import IS_FULL
 from tests.support.storage.odd_service import OddService, odd_service
 from tests.support.storage.s3_server import S3Server
 
@@ -203,7 +204,10 @@ def test_a_log_that_is_closed_after_each_record_is_uploaded_seldom(folder: Folde
     """TensorBoard's SummaryWriter does that. Each record cost a HEAD, and every fifth one a PUT of the whole file."""
     folder.here.mkdir()
     events = folder.host.mount("write_type=ASYNC_THROUGH", f"/b/{folder.here.name}").here / "events"
-    records = [content(LARGE, 0), *(content(42, number) for number in range(500))]  # images, then scalars
+    records = [
+        content(LARGE, 0),
+        *(content(42, number) for number in range(500 if IS_FULL else 120)),
+    ]  # images, then scalars
     events.write_bytes(b"")
     folder.requests()
     for record in records:
@@ -211,6 +215,5 @@ def test_a_log_that_is_closed_after_each_record_is_uploaded_seldom(folder: Folde
             file.write(record)
     os.getxattr(events, "system.alluxio.persisted")
     requests = folder.requests()
-    print(requests)
     assert folder.stored("events") == b"".join(records)
-    assert requests.count("PUT") <= 10 and len(requests) <= 40
+    assert requests.count("PUT") <= 10 and len(requests) <= 40, requests

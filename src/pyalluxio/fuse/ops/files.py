@@ -93,6 +93,7 @@ class Files:
         self._readers: dict[int, tuple[float, int]] = {}  # by handle: when it was opened, and its node's `read_bytes`
         self.cached_reads = CachedReads()
         self.lockers: set[int] = set()  # the handles that have asked for a lock
+        self._dropping: dict[Node, asyncio.Future[None]] = {}
         self._locked_empty: set[Node] = set()  # open files that were incomplete when their lock was granted
 
     async def open(self, node: Node, flags: int, pid: int) -> int:
@@ -333,20 +334,33 @@ class Files:
             async with self._tree.gate.using(node):
                 await draft.commit()
 
+    def note_locker(self, handle_id: int) -> None:
+        """Note that a handle asks for a lock. From now on, a blank draft outlives a crash of this process."""
+        node, _, draft, *_ = self.handle(handle_id)
+        self.lockers.add(handle_id)
+        if draft is not None and node.is_dirty and draft.state.is_blank and not draft.lock.locked():
+            draft.keep()
+
     async def catch_up(self, handle_id: int) -> None:
         """Let a handle that has just got a lock see what the last holder has stored. The caller is outside the gate."""
         node, ends_s = self.handle(handle_id).node, monotonic() + READERS_WAIT_S
-        self.lockers.add(handle_id)
-        while (step := await self._switch_version(node)) is AfterLock.WAIT:
+        while await self._switch_version(node) is AfterLock.WAIT:
             if monotonic() > ends_s:
                 raise stale(f'Another program reads an old version of "{node.name}" without a lock. Open it again.')
             await asyncio.sleep(CREATION_POLL_S)
         await self._tree.show_growth(node)
-        # Also if the caller is interrupted: the pages are of another version now.
-        if step is AfterLock.SWITCH and not await asyncio.shield(quiet_task(self._tree.drop_pages(node.id, 0))):
-            self._tree.nodes.detach(node)
-            node.attributes.file_id = versions.NO_FILE_ID
-            raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')
+        if node in self._dropping:  # perhaps for another holder of a shared lock
+            await asyncio.shield(self._dropping[node])
+
+    async def _drop_old_pages(self, node: Node) -> None:
+        try:
+            if not await self._tree.drop_pages(node.id, 0):
+                self._tree.nodes.detach(node)
+                node.attributes.file_id = versions.NO_FILE_ID
+                raise Refused(errno.EIO, f'The kernel still has an old version of "{node.name}". Open it again.')
+        finally:
+            if self._dropping.get(node) is asyncio.current_task():
+                del self._dropping[node]
 
     async def _switch_version(self, node: Node) -> AfterLock:
         tree, draft = self._tree, self._drafts.get(node)
@@ -372,8 +386,7 @@ class Files:
                 if draft is not None:
                     await draft.start_over()
                 tree.nodes.switch(node, latest, asked_s)
-            elif draft is not None and node.is_dirty and draft.state.is_blank:
-                draft.keep()  # the holder of a new lock file outlives a crash of this process, too
+                self._dropping[node] = quiet_task(self._drop_old_pages(node))  # also if the caller is interrupted
             if not node.attributes.is_complete:
                 self._locked_empty.add(node)
             return step

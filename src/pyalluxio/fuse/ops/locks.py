@@ -116,7 +116,7 @@ class Locks:
             if call.is_unlock or (call.is_flock and claim.ranges and not covers(claim.ranges, (call.range,))):
                 await self._unlock(claim, call.range.first, call.range.last)
             if not call.is_unlock:
-                self._files.lockers.add(call.handle_id)
+                self._files.note_locker(call.handle_id)
                 claim.wanted += [call.range] * waits
                 try:
                     await self._lock(claim, call, waits=waits)

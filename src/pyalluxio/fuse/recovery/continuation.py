@@ -141,6 +141,8 @@ class Continuation:
             usual = partial(repeated.create_once, self._memory.secret, usual)
         if self._repeated and request.id in self._repeated:
             self._repeated.remove(request.id)
+            if request.op in (Op.SETLK, Op.SETLKW):
+                return partial(self._lock_again, usual)
             return usual if self._is_append(request) else repeated.handler(self._tree, request, usual)
         return usual
 
@@ -381,6 +383,14 @@ class Continuation:
         log.error("The changes of %s are discarded: the mount's process ended before they were stored.", path)
         is_own = node.attributes.is_complete  # else another client is creating it
         return asyncio.create_task(_delete_incomplete(writer, path, file_id)) if is_own else None
+
+    async def _lock_again(self, usual: Handler, request: Request) -> bytes:
+        """Repeat a lock. The last process may have saved its grant or its new version, and not done the rest."""
+        await self._tree.drop_pages(request.node_id, 0)
+        result, handle_id = await usual(request), _first_number(request.body)
+        if any(claim.path for claim in self._locks.of_handle(handle_id)):
+            await self._files.catch_up(handle_id)
+        return result
 
     async def _refuse_lost(self, usual: Handler, request: Request) -> bytes:
         file = self._open_files.get(_first_number(request.body))
