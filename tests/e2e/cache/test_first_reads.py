@@ -120,6 +120,18 @@ def test_files_in_unknown_folders_take_one_request_each(front: Front, interface:
     assert sorted(front.requests()) == [f"GET {key}" for key in keys]
 
 
+@pytest.mark.parametrize("interface", ["endpoint", "fsspec"])
+def test_the_status_of_a_file_in_unknown_folders_takes_one_request(front: Front, interface: str) -> None:
+    """A query over partitions would wait for two requests for each folder, one after the other."""
+    store(front, [key := f"status-{interface}/year/month/file"])
+    if interface == "endpoint":
+        assert front.s3.head_object(Bucket=front.name, Key=key)["ContentLength"] == len(key)
+    else:
+        files = fsspec.filesystem("alluxio", properties=dict(front.servers.client), skip_instance_cache=True)
+        assert files.size(f"/{front.name}/{key}") == len(key)
+    assert front.requests() == [f"HEAD {key}"]
+
+
 DESCRIBED = {"ContentType": "text/csv", "CacheControl": "max-age=5", "Metadata": {"by": "ann"}, "Expires": "2037-10-21"}
 
 

@@ -94,7 +94,7 @@ class Objects(ABC):
 
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         """Return an object with its attributes, None if there is none; see `Ufs.describe`."""
-        return None
+        return None if (found := await self.head(key)) is None else (found, Attributes())
 
     async def checksums(self, key: str) -> UfsChecksums | None:
         """See `Ufs.checksums`."""

@@ -235,9 +235,12 @@ class S3Objects(ObstoreObjects):
 
     async def head_for_copy(self, key: str) -> Stored | None:
         try:
-            found = _headed(key, await self.head_reply(key))  # obstore does not return the encryption
+            return self._examined(key, await self.head_reply(key))  # obstore does not return the encryption
         except UfsFileDoesNotExist:
             return None
+
+    def _examined(self, key: str, reply: Any) -> Stored | None:
+        found = _headed(key, reply)
         self._looked_up_etags.note(is_opaque=found.is_hash_opaque)
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
@@ -482,7 +485,8 @@ class S3Objects(ObstoreObjects):
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         try:
             reply = await self.head_reply(key)
-            return _headed(key, reply), await self.attributes_of(key, reply, with_tags=with_tags)
+            found = self._examined(key, reply)
+            return found and (found, await self.attributes_of(key, reply, with_tags=with_tags))
         except UfsFileDoesNotExist:
             return None
 

@@ -57,7 +57,7 @@ NO_CACHE: Final = 16  # the read type
 KEEPS_ACCESS_TIME: Final = 32
 FOLDERS: Final = 64  # answer for a folder, too; its times and its number of children may be a moment old
 CHECKS: Final = 128  # have the bucket confirm a status that has reached its maximum age
-FETCHES: Final = 256  # fetch a small file in an open tree; with ONLY_WHOLE it is sent whatever the length says
+FETCHES: Final = 256  # fetch a small file in an open tree; ONLY_WHOLE then sends it whatever the length says
 IS_AHEAD: Final = 512  # no reader waits for the answer
 
 DATA_BYTES_MAX: Final = 1 << 20
@@ -113,17 +113,17 @@ def head(
     """Return a frame without its data.
 
     text   a serialized FileInfo, only in the first frame for a path
-    stamp  a hash of that status, also if it is not sent; never 0
+    stamp  a hash of that status, also if it is not sent; 0 only for a file that has none yet
     """
     unused = _UNUSED[len(sums) :]
     return HEAD.pack(OK, marks, len(text), data_bytes, first_run_bytes, file_bytes, stamp, *sums, *unused) + text
 
 
-def head_for(data: Bytes, marks: int = 0) -> bytes:
+def head_for(data: Bytes, marks: int = 0, text: bytes = b"", file_bytes: int = 0, stamp: int = 0) -> bytes:
     """Return the head for bytes that have no stored checksums; at most `DATA_BYTES_MAX`."""
     view = memoryview(data)
     sums = [crc32c(view[start : start + SPAN_BYTES]) for start in range(0, len(view), SPAN_BYTES)]
-    return head(marks, len(view), min(len(view), SPAN_BYTES), (0, *sums))
+    return head(marks, len(view), min(len(view), SPAN_BYTES), (0, *sums), text, file_bytes, stamp)
 
 
 def refusal(code: int, text: str = "") -> bytes:

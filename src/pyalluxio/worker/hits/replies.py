@@ -292,9 +292,7 @@ class Replies:
                 await rest
             return
         marks, data = LAST | frames.IS_FETCHED | (0 if answer.data is None else HAS_RANGE), answer.data or b""
-        sums = frames.HEAD.unpack(frames.head_for(data))[frames.FIRST_SUM :]
-        about = answer.status, answer.length, answer.stamp
-        link.send(frames.head(marks, len(data), min(len(data), SPAN_BYTES), sums, *about), data)
+        link.send(frames.head_for(data, marks, answer.status, answer.length, answer.stamp), data)
 
     async def _send_from_main(self, link: ReadLink, request: Any) -> None:
         """Send what ReadBlock would. The last frame waits until the read is counted, and its block committed."""

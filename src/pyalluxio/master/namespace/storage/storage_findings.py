@@ -34,6 +34,7 @@ class Reader(Struct):
     needs_attributes  its status has the attributes of the object
     on_request        gets the id of the file's block and the WorkerNetAddress of its owner, once that is being asked
     has_content       set when the request that found the file has also fetched its content
+    is_looking        it expects a file, but may only want the status
     """
 
     path: str
@@ -42,6 +43,7 @@ class Reader(Struct):
     needs_attributes: bool = False
     on_request: Callable[[int, Any], None] | None = None
     has_content: bool = False
+    is_looking: bool = False
 
 
 class Wanted(Struct, frozen=True):

@@ -12,7 +12,8 @@ Rule 3: a client that needs only the content is sent to the worker at once, and 
         earlier listing or lookup has lacked the path. Calls that load nothing themselves wait for that commit.
 Rule 4: a key implies the directories above it. They are loaded without a request, and are not confirmed by it.
 Rule 5: after any failure the master asks the bucket itself, so a worker's trouble never looks like absence.
-Rule 6: the first bytes of a large file are wasted, so `Lengths` stops the GETs where the files are large.
+Rule 6: the first bytes of a large file are wasted, so `Lengths` stops the GETs where the files are large. The master
+        then sends a HEAD, as for a caller that only looks at a file; rule 4 still holds.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import InvalidPath
+from pyalluxio.errors import AlluxioError, InvalidPath
 from pyalluxio.ids import block_id, container_id
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.commit.waits import Wait, waiting_for
@@ -124,15 +125,17 @@ class FirstReads:
                 await asyncio.wait(loading, timeout=LOCK_TIMEOUT_S)
 
     async def load(self, reader: Reader, options: LoadOptions, now_s: Callable[[], float]) -> LookedUp | None:
-        """Look up a missing path through a worker, and load it if it exists; None if the master has to do that.
+        """Look up a missing path by its key, and load it if it exists; None if each component has to be looked up.
 
         Raises:   StorageFailed; NotLeader; Busy; DiskFull; InvalidPath.
         """
         path = reader.path
         with self._master.view() as context:
-            mount_id = context.mounts.mount_of(path).mount_id
+            mount_id, new_count = context.mounts.mount_of(path).mount_id, len(lookup(context.tx, path).missing)
         length_max = min(self._lengths.bytes_to_ask(mount_id, is_read_whole=reader.is_whole), options.block_size_bytes)
-        ufs = self._bucket(mount_id) if length_max and not paths.is_temporary(path) else None
+        length_max *= not reader.is_looking
+        saves_requests = length_max or new_count > 1 or reader.needs_attributes
+        ufs = self._bucket(mount_id) if saves_requests and not paths.is_temporary(path) else None
         if ufs is None:
             return None
         health = self._master.under_storages.health(mount_id)
@@ -148,38 +151,54 @@ class FirstReads:
                 implied = found_status(ufs, folder, "")
                 if not load_metadata.will_be_readable(context, path, implied, options):
                     return None
-                file_id = self._master.journaled_file_id(context, path)
             if any(self._master.published.at(component.path) for component in below):
                 return None
-            if file_id is None:
-                file_id = await self._master.write(
-                    None, lambda context: context.ids.file(context.tx, context.emit, path)
-                )
-            first_block = block_id(container_id(file_id), 0)
-            if (fetcher := self._owner_of(first_block)) is None:
-                return None
-            if reader.on_request is not None:
-                reader.on_request(first_block, fetcher.address)
             asked_s, ufs_path = now_s(), below[-1].ufs_path
-            request = LookUpRequest(blockId=first_block, lengthMax=length_max, withAttributes=reader.needs_attributes)
-            reply = await self._ask(fetcher, request, mount_id, ufs_path)
-            if reply.result == LookUpResponse.FAILED:
-                self._failed.append(ufs_path)
-                return None
-            status = looked_up_status(reply, folder, paths.name(path))
-            if status is None or not status.length_bytes:  # an empty object above other keys is a directory, too
+            what = f"The status of {ufs_path} cannot be read"
+            if not length_max:
                 with waiting_for(Wait.STORAGE):
-                    what = f"The status of {ufs_path} cannot be read"
+                    status = await health.ask(
+                        partial(ufs.describe if reader.needs_attributes else ufs.status, ufs_path), what
+                    )
+            elif (answer := await self._by_worker(reader, below[-1], length_max)) is not None:
+                options, status = (
+                    replace(options, file_id=answer[0]),
+                    looked_up_status(answer[1], folder, paths.name(path)),
+                )
+            else:
+                return None
+            # An empty object above other keys is a directory, too.
+            if (length_max or reader.needs_attributes) and (status is None or not status.length_bytes):
+                with waiting_for(Wait.STORAGE):
                     status = await health.ask(partial(ufs.status_without_object, ufs_path), what) or status
             if status is None:
                 return LookedUp(below, exists=False, asked_s=asked_s)
             statuses = {component.path: replace(implied, name=paths.name(component.path)) for component in below}
             statuses[path] = self.found(ufs, status)
-            options = replace(options, file_id=file_id)
             add = partial(load_metadata.load_path, path=path, statuses=statuses, options=options)
             await self._master.write(None, add, (path,), lock)
             reader.has_content = 0 < status.length_bytes <= length_max
             return LookedUp(below, exists=True, asked_s=asked_s)
+
+    async def _by_worker(self, reader: Reader, file: Missing, length_max: int) -> tuple[int, Any] | None:
+        """Return the id that a file is to get, and the LookUpResponse of its block's owner; None if that fails."""
+        with self._master.view() as context:
+            file_id = self._master.journaled_file_id(context, file.path)
+        if file_id is None:
+            file_id = await self._master.write(
+                None, lambda context: context.ids.file(context.tx, context.emit, file.path)
+            )
+        first_block = block_id(container_id(file_id), 0)
+        if (fetcher := self._owner_of(first_block)) is None:
+            return None
+        if reader.on_request is not None:
+            reader.on_request(first_block, fetcher.address)
+        request = LookUpRequest(blockId=first_block, lengthMax=length_max, withAttributes=reader.needs_attributes)
+        reply = await self._ask(fetcher, request, file.mount_id, file.ufs_path)
+        if reply.result == LookUpResponse.FAILED:
+            self._failed.append(file.ufs_path)
+            return None
+        return file_id, reply
 
     async def any_folder(self, mount_id: int, ufs: ObjectUfs, what: str = "A bucket cannot be read") -> UfsStatus:
         """Return the status that all folders of a bucket have; only the first call may take a request."""
@@ -229,7 +248,10 @@ class FirstReads:
 
     def _bucket(self, mount_id: int) -> ObjectUfs | None:
         storages = self._master.under_storages
-        ufs = storages.of_mount(mount_id)
+        try:
+            ufs = storages.of_mount(mount_id)
+        except AlluxioError:
+            return None  # the usual lookup reports why
         # A lookup that waits for a limit would outlast its deadline.
         return ufs if isinstance(ufs, ObjectUfs) and not storages.throttles(mount_id).has_waiters() else None
 

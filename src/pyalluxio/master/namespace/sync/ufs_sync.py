@@ -280,7 +280,7 @@ class Metadata:
             is_there = await self._load_by_reading(reader, wanted, is_sync=is_sync)
         if is_there is None:
             is_there = await self._load_by_status(path, wanted, even_if_absent=even_if_absent, is_sync=is_sync)
-        if is_there:
+        if is_there and not reader.is_looking:
             self.first_reads.note_loaded(path)
         return is_there
 

@@ -114,6 +114,9 @@ class ReadCalls:
         reader = _reader(path, options, call)
         if reader is not None and options.takesContent and not options.withObjectAttributes:
             return self._status_or_worker(reader, replace(wanted, reader=reader), options, call)
+        if reader is None and (options.confirmsAbsence or options.withObjectAttributes):
+            needs_attributes = options.withObjectAttributes and not options.withObjectTags
+            reader = Reader(path, call.user, needs_attributes=needs_attributes, is_looking=True)
         return self._synced_status(path, replace(wanted, reader=reader), options, call)
 
     async def _status_or_worker(self, reader: Reader, wanted: Wanted, options: Any, call: Call) -> Any:
