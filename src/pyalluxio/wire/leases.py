@@ -19,7 +19,7 @@ PATH_BYTES_MAX: Final = 500  # a key of LMDB; the leader answers for longer path
 # Of each kind in one report. A few uses are enough to keep a tree busy (`busy_trees.py`).
 REPORTED_MAX: Final = {"missed": 256, "expired": 256, "used": 256, "opened": 4096, "questions": 64, "checked": 256}
 ADOPTED_MAX: Final = 128  # objects in one call
-ADOPTED_WITHIN_S: Final = 5.0  # of their request
+ADOPTED_WITHIN_S: Final = 30.0  # of their request
 OPEN: Final = "/?"
 
 

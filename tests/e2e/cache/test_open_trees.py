@@ -203,6 +203,17 @@ def test_a_change_closes_the_tree_first(shared, change):
     assert tree.at_worker(path) is None
 
 
+def test_a_late_report_brings_no_deleted_file_back(shared):
+    """A job that reads its input and then deletes it would find it again."""
+    tree = Tree(shared, **{AGE: "immutable"})
+    deleted, kept = tree.put(), tree.put()
+    tree.open()
+    assert tree.at_worker(deleted) == tree.at_worker(kept) == b"stored"
+    tree.fs.delete(deleted)
+    tree.until_cached([kept])
+    assert not tree.fs.exists(deleted)
+
+
 def test_missing_and_large_files_go_back_to_the_leader(shared):
     """Each missing chunk of a sparse array would cost a request."""
     tree = Tree(shared)

@@ -16,7 +16,6 @@ from pyalluxio import path as paths
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.leases.recalls import Recalls
 from pyalluxio.master.namespace.freshness.path_times import Descendants
-from pyalluxio.master.namespace.freshness.sync_times import NEVER_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.sync.first_reads import looked_up_status
@@ -114,8 +113,8 @@ class Adoption:
         reply.isWanted = len(inode.block_ids) == 1 and not context.locations(reply.blockId)
 
     def _was_changed(self, found: Lookup, asked_s: float) -> bool:
-        times, published, path = self._metadata.times, self._master.published, found.path
-        if times.is_removed(path, asked_s) or times.since_s(path, Descendants.NONE, NEVER_S) >= asked_s:
+        published = self._master.published
+        if self._metadata.times.may_be_outdated(found.path, asked_s):
             return True
         return bool(published.open and published.below((found.path_of(len(found.inodes)),)))
 

@@ -32,6 +32,7 @@ log = logging.getLogger(__name__)
 
 IDLE_AFTER_S = 60.0
 REPLY_TIMEOUT_S = 2.0
+ADOPT_TIMEOUT_S = 10.0  # it waits for commits
 REPORT_S = 0.5
 LEAVE_TIMEOUT_S = 1.0
 RETRY_SOON_S, RETRY_S = 0.05, 0.5
@@ -161,7 +162,7 @@ class Renewals:
         """Return the leader's AdoptResponse, or raise the error of one attempt."""
         request.workerId = self._worker_id()
         self._count(0)
-        return await self._call(method(SERVICE, "AdoptObjects"), request, REPLY_TIMEOUT_S)
+        return await self._call(method(SERVICE, "AdoptObjects"), request, ADOPT_TIMEOUT_S)
 
     # --- the lease -------------------------------------------------------------------------------------------------
 

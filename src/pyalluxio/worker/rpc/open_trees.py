@@ -32,7 +32,7 @@ from pyalluxio.wire.blocks.frames import data_and_checksum
 from pyalluxio.wire.gen import lease_pb2 as pb
 from pyalluxio.wire.gen.block_worker_pb2 import ReadRequest
 from pyalluxio.wire.gen.file_system_master_pb2 import FileInfo
-from pyalluxio.wire.leases import ADOPTED_MAX, ADOPTED_WITHIN_S
+from pyalluxio.wire.leases import ADOPTED_MAX
 from pyalluxio.worker.leases.renewals import Moment, Renewals
 from pyalluxio.worker.leases.table import Leased, LeaseTable, OpenTree, Uncached
 from pyalluxio.worker.leases.table_writer import leased_of
@@ -43,7 +43,7 @@ from pyalluxio.worker.ufs.memory_fetch import MemoryFetch
 log = logging.getLogger(__name__)
 
 GATHER_S = 0.4  # unless a reader waits
-BUSY_PAUSE_S = 0.02
+BUSY_PAUSE_S, BUSY_FOR_S = 0.02, 5.0
 BACKLOG_MAX = 2 * ADOPTED_MAX
 ADOPTED_KEPT = 4096
 # A wasted request takes 1, and eight useful ones give it back.
@@ -206,7 +206,7 @@ class OpenTrees:
             batch, self._arrived = batch + self._arrived, []
             adoptions = [pb.Adoption()] * len(batch)
         for new, adoption in zip(batch, adoptions, strict=True):
-            if adoption.isBusy and sent_s < new.asked.own_s + ADOPTED_WITHIN_S:
+            if adoption.isBusy and sent_s < new.asked.own_s + BUSY_FOR_S:
                 asyncio.get_running_loop().call_later(BUSY_PAUSE_S, self._queue, new)
                 continue
             if not adoption.isWanted or adoption.hasOtherOwner:

@@ -19,6 +19,7 @@ from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
 from pyalluxio.worker.ufs.whole_objects import WholeObjects
 
 LOAD_WAIT_S = 5.0
+NAME_WAIT_S = 2.0
 REPORT_LATER_S = 0.25
 LATEST_MAX, NOTED_PATH_MAX = 10_000, 1200
 UNNAMED = BlockId(-1)
@@ -79,7 +80,8 @@ class FetchTable:
     async def until_named(self, ufs_path: str) -> None:
         """Wait until the fetch of an object can be joined by the id of its block, if there is one."""
         if (wait := self.unnamed.get(ufs_path)) is not None:
-            await wait()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(wait(), NAME_WAIT_S)
 
     async def report_later(self, block: CommittedBlock) -> None:
         """A `Commit` for a block that comes with many others."""

@@ -444,6 +444,10 @@ class SyncTimes:
             return ()
         return [at for at in children if self._removed_s.get(inside + at, NEVER_S) < asked_s]
 
+    def may_be_outdated(self, path: str, asked_s: float) -> bool:
+        """Return whether the cluster may have removed a file, or invalidated the answers about it, since a time."""
+        return self.is_removed(path, asked_s) or self.since_s(path, Descendants.NONE, self._lost_removal_s) >= asked_s
+
     def is_removed(self, position: str, since_s: float) -> bool:
         """Return whether an absolute position, or a directory above it, was removed after a time."""
         while self._last_removal_s > since_s and position:
