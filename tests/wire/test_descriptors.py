@@ -246,6 +246,8 @@ ADDITIONS = {
         "configurations": 10003,
         "unheard": 10004,
     },
+    "alluxio.grpc.meta.MasterHeartbeatPRequest": {"evidenceAfter": 10001},
+    "alluxio.grpc.meta.MasterHeartbeatPResponse": {"evidence": 10001},
     "alluxio.grpc.meta.RegisterMasterPOptions": {"journalAddress": 10001},
     "alluxio.grpc.meta.AddQuorumServerRequest": {"featureLevel": 10001},
     "alluxio.grpc.meta.LatestSnapshotInfoPRequest": {"format": 10001, "takeUpTo": 10002},
