@@ -135,6 +135,8 @@ nav:
       - Metrics: reference/metrics.md
       - REST: reference/rest.md
       - Remote procedure calls: reference/rpcs.md
+      - Rules and limits:
+          - Security: reference/rules/security.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
