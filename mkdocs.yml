@@ -137,6 +137,7 @@ nav:
       - Remote procedure calls: reference/rpcs.md
       - Rules and limits:
           - Security: reference/rules/security.md
+          - Who may do what: reference/rules/access.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
