@@ -1,0 +1,77 @@
+"""Mounts in the simulated cluster: fixed seeds, or SEEDS fresh ones, and bugs that are planted in their rules."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections import Counter
+
+import pytest
+
+from pyalluxio.fuse.ops.files import Files
+from pyalluxio.fuse.rules import logs, versions
+from pyalluxio.fuse.rules.logs import Log, Mark
+from pyalluxio.fuse.rules.versions import AfterLock, Version
+from pyalluxio.fuse.write.draft import Draft
+from tests.sim.checker import Violation
+from tests.sim.cluster import system
+from tests.sim.cluster.mounts import KILLED, MountedCluster
+
+SEEDS_MAX = 60
+_add, _note_stored = Log.add, Log.note_stored
+
+
+def _due_at_once(log: Log, offset: int, count: int, now_s: float) -> None:
+    _add(log, offset, count, now_s - logs.DELAY_S)
+
+
+def _never_overtaken(log: Log, latest: Version, last_bytes: bytes) -> None:
+    _note_stored(log, latest, last_bytes)
+    log.is_overtaken = False
+
+
+def _forgetting_the_attempt(files: Files) -> None:
+    for draft in files._drafts.values():
+        if draft._appender is not None:
+            log = draft._appender.log
+            log.mark, log.unsettled_bytes = Mark(log.mark.writer_id + 1, 0), 0
+        draft.resume()
+
+
+# What is replaced, and a part of the violation that has to follow.
+BUGS: dict[str, tuple[system.Change, str]] = {
+    "a crash forgets the mark": ((Files, "resume_logs", _forgetting_the_attempt), "2 times"),
+    "each write is stored alone": ((Log, "add", _due_at_once), "lost or torn"),
+    "no timer": ((Draft, "resume", lambda _: None), "has not reached its reader"),
+    "never overtaken": ((Log, "note_stored", _never_overtaken), "were read have changed"),
+    "readers do not follow": ((Version, "is_continued_by", lambda *_: False), "follow fails|not reached its reader"),
+    "every file is a log": ((Files, "is_log_name", lambda *_: True), "appeared in part"),
+    "no draft is blank": ((Draft, "_commit_blank", Draft._commit), "lock file cannot be used"),
+    "a lock keeps the old version": ((versions, "after_lock", lambda *_, **__: AfterLock.STAY), "holder reads"),
+}
+QUICK = ("a lock keeps the old version", "a crash forgets the mark", "every file is a log")
+
+
+def test_logs_locks_and_whole_files_survive_faults() -> None:
+    fresh_count, seen = int(os.environ.get("SEEDS", "0")), Counter[str]()
+    for seed in random.sample(range(1 << 30), fresh_count) or (1, 2, 3):
+        print(f"seed {seed}")
+        cluster = MountedCluster(seed)
+        cluster.run()
+        seen += cluster.checker.seen
+    programs = ("append", "follow", "replace", "read_whole", "increment", "probe_lock")
+    assert [what for what in (KILLED, *(f"done: {name}" for name in programs)) if not seen[what]] == []
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.full) for name in BUGS])
+def test_a_bug_is_found(name: str) -> None:
+    """A simulator that never fails could be one that never looks."""
+    change, violation = BUGS[name]
+
+    def run_seeds() -> None:
+        for seed in range(1, SEEDS_MAX):
+            print(f"seed {seed}")
+            MountedCluster(seed).run()
+
+    with system.changed(change), pytest.raises(Violation, match=violation):
+        run_seeds()
