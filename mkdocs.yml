@@ -138,6 +138,7 @@ nav:
       - Rules and limits:
           - Security: reference/rules/security.md
           - Who may do what: reference/rules/access.md
+          - Users: reference/rules/users.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
