@@ -139,6 +139,7 @@ nav:
           - Security: reference/rules/security.md
           - Who may do what: reference/rules/access.md
           - Users: reference/rules/users.md
+          - Fair shares: reference/rules/shares.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
