@@ -140,6 +140,7 @@ nav:
           - Who may do what: reference/rules/access.md
           - Users: reference/rules/users.md
           - Fair shares: reference/rules/shares.md
+          - Status pages: reference/rules/pages.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
