@@ -141,6 +141,7 @@ nav:
           - Users: reference/rules/users.md
           - Fair shares: reference/rules/shares.md
           - Status pages: reference/rules/pages.md
+          - Start and stop all hosts: reference/rules/hosts.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
