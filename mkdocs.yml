@@ -142,6 +142,7 @@ nav:
           - Fair shares: reference/rules/shares.md
           - Status pages: reference/rules/pages.md
           - Start and stop all hosts: reference/rules/hosts.md
+          - Install on hosts: reference/rules/install.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
