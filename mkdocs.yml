@@ -143,6 +143,7 @@ nav:
           - Status pages: reference/rules/pages.md
           - Start and stop all hosts: reference/rules/hosts.md
           - Install on hosts: reference/rules/install.md
+          - Move from Alluxio 2.9: reference/rules/migrate.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
