@@ -144,6 +144,7 @@ nav:
           - Start and stop all hosts: reference/rules/hosts.md
           - Install on hosts: reference/rules/install.md
           - Move from Alluxio 2.9: reference/rules/migrate.md
+          - Backup and recovery: reference/rules/recovery.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
