@@ -145,6 +145,7 @@ nav:
           - Install on hosts: reference/rules/install.md
           - Move from Alluxio 2.9: reference/rules/migrate.md
           - Backup and recovery: reference/rules/recovery.md
+          - Copies of files: reference/rules/replication.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
