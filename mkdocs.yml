@@ -146,6 +146,7 @@ nav:
           - Move from Alluxio 2.9: reference/rules/migrate.md
           - Backup and recovery: reference/rules/recovery.md
           - Copies of files: reference/rules/replication.md
+          - Spark, Hadoop, Trino: reference/rules/clients.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
