@@ -147,6 +147,7 @@ nav:
           - Backup and recovery: reference/rules/recovery.md
           - Copies of files: reference/rules/replication.md
           - Spark, Hadoop, Trino: reference/rules/clients.md
+          - Containers: reference/rules/containers.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
