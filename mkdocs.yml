@@ -148,6 +148,7 @@ nav:
           - Copies of files: reference/rules/replication.md
           - Spark, Hadoop, Trino: reference/rules/clients.md
           - Containers: reference/rules/containers.md
+          - The S3 endpoint: reference/rules/s3.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
