@@ -149,6 +149,7 @@ nav:
           - Spark, Hadoop, Trino: reference/rules/clients.md
           - Containers: reference/rules/containers.md
           - The S3 endpoint: reference/rules/s3.md
+          - Loads: reference/rules/loading.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
