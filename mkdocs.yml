@@ -150,6 +150,7 @@ nav:
           - Containers: reference/rules/containers.md
           - The S3 endpoint: reference/rules/s3.md
           - Loads: reference/rules/loading.md
+          - Copies and moves: reference/rules/copying.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
