@@ -151,6 +151,7 @@ nav:
           - The S3 endpoint: reference/rules/s3.md
           - Loads: reference/rules/loading.md
           - Copies and moves: reference/rules/copying.md
+          - Hedging: reference/rules/stragglers.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
