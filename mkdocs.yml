@@ -152,6 +152,7 @@ nav:
           - Loads: reference/rules/loading.md
           - Copies and moves: reference/rules/copying.md
           - Hedging: reference/rules/stragglers.md
+          - Python libraries: reference/rules/python-data.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
