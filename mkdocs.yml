@@ -153,6 +153,7 @@ nav:
           - Copies and moves: reference/rules/copying.md
           - Hedging: reference/rules/stragglers.md
           - Python libraries: reference/rules/python-data.md
+          - Under storage: reference/rules/under-storage.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
