@@ -154,6 +154,7 @@ nav:
           - Hedging: reference/rules/stragglers.md
           - Python libraries: reference/rules/python-data.md
           - Under storage: reference/rules/under-storage.md
+          - Metadata sync: reference/rules/metadata-sync.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
