@@ -155,6 +155,7 @@ nav:
           - Python libraries: reference/rules/python-data.md
           - Under storage: reference/rules/under-storage.md
           - Metadata sync: reference/rules/metadata-sync.md
+          - The Python client: reference/rules/python-client.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
