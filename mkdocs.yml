@@ -156,6 +156,7 @@ nav:
           - Under storage: reference/rules/under-storage.md
           - Metadata sync: reference/rules/metadata-sync.md
           - The Python client: reference/rules/python-client.md
+          - Reliability: reference/rules/reliability.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
