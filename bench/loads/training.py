@@ -149,7 +149,7 @@ def run_dlio(site: Site, data: Path, trains: bool) -> Path:
         "train.epochs": 3,
         "output.folder": results,
     }
-    command = program("dlio_benchmark", "sh tests/peer/fetch_torch.sh .peer/torch", TORCH / "bin")
+    command = program("dlio_benchmark", "sh tests/peer/fetch_torch.sh .peer/torch all", TORCH / "bin")
     output_of(command, "workload=unet3d_h100", *(f"++workload.{key}={to}" for key, to in settings.items()), cwd=results)
     return results / "summary.json"
 

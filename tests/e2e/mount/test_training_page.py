@@ -5,17 +5,16 @@ Those with PyTorch need `sh tests/peer/fetch_torch.sh .peer/torch`.
 
 from __future__ import annotations
 
-import os
 import shlex
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 
 import numpy
 import pytest
 import safetensors.numpy
 
+from tests.peer.pytorch import TORCH, needs_torch
 from tests.support.e2e import cluster, mounted
 from tests.support.e2e.mounted import ROOT, Host, needs_fuse
 from tests.support.hosts import pages
@@ -23,11 +22,9 @@ from tests.support.storage.s3_server import S3Server
 
 pytestmark = [pytest.mark.e2e, needs_fuse]
 
-TORCH = Path(os.environ.get("PYALLUXIO_TORCH") or ROOT / ".peer/torch") / "bin/python"
 BLOCKS = pages.blocks((ROOT / "docs/operate/training.md").read_text())
 IMAGES = 40
 TIMEOUT_S = 300
-needs_torch = pytest.mark.skipif(not TORCH.exists(), reason="needs `sh tests/peer/fetch_torch.sh .peer/torch`")
 
 
 class Site(NamedTuple):
@@ -39,7 +36,8 @@ class Site(NamedTuple):
         """Run a block of the page, and return its last line of output."""
         text = [block.text for block in BLOCKS if (block.heading, block.mark) == (heading, mark)][number]
         if mark == "python":
-            text = shlex.join([str(TORCH if "import torch" in text else sys.executable), "-W", "ignore", "-c", text])
+            python = TORCH if "torch" in text or "transformers" in text else sys.executable
+            text = shlex.join([str(python), "-W", "ignore", "-c", text])
         return self.host.run(text.replace("bin/alluxio", "alluxio"), timeout_s=TIMEOUT_S).strip().rpartition("\n")[2]
 
     def stored(self, prefix: str) -> list[str]:
@@ -92,5 +90,23 @@ def test_checkpoints_of_pytorch(site: Site) -> None:
     assert site.stored("runs/linear") == [f"runs/linear/{name}" for name in (".metadata", "__0_0.distcp", "whole.pt")]
 
 
+@pytest.mark.full
+@needs_torch
+def test_logs(site: Site) -> None:
+    """TensorBoard opens and closes its file for each record."""
+    site.type("Logs", "python")
+    site.host.run("alluxio fs persist /ml/runs/events /ml/runs/rank-0.log")
+    keys = [*site.stored("runs/events/rank-0/events"), "runs/rank-0.log"]
+    events, log = (site.s3.client.get_object(Bucket=site.bucket, Key=key)["Body"].read() for key in keys)
+    assert events.count(b"loss") == log.count(b":step ") == 500
+
+
+@pytest.mark.full
+@needs_torch
+def test_shared_model_cache(site: Site) -> None:
+    """It consists of lock files, renamed downloads and symbolic links. `test_training_job.py` has two hosts on it."""
+    assert site.type("A shared model cache", "python") == "bert"
+
+
 def test_every_block_is_typed() -> None:
-    assert [block.mark for block in BLOCKS] == ["sh", "sh", "python", "python", "python", "python", "sh"]
+    assert [block.mark for block in BLOCKS] == ["sh", "sh", *["python"] * 6, "sh"]
