@@ -353,6 +353,22 @@ def test_new_settings_reach_a_mounted_folder(user: User, s3: S3Server, bucket: s
         assert "Read-only" in host.run(f"{up} -o ro; touch runs/refused", code=1)
 
 
+@pytest.mark.full
+@mounted.needs_fuse
+def test_the_doctor_names_the_write_type(user: User, bucket: str) -> None:
+    """A user sees only a slow job, and later the bill for its requests."""
+    job = """mkdir runs/job/{0}.tmp; head -c 64M /dev/zero > runs/job/{0}.tmp/shard; mv runs/job/{0}.tmp runs/job/{0}
+    for line in $(seq 101); do echo $line >> runs/job/{0}.log; done; alluxio info doctor problems"""
+    with mounted.host(user.home, {}) as host:
+        host.environment = user.variables
+        host.run(shlex.join(["alluxio", *user.up_words, f"s3://{bucket}", "--mount", "runs"]) + "; mkdir runs/job")
+        report = host.run(job.format(1), timeout_s=TIMEOUT_S)
+        assert f"in /{bucket}/job were written through and then renamed" in report
+        assert f"A growing file in /{bucket}/job was written through 100 times" in report
+        host.run(report.split("`")[1], timeout_s=TIMEOUT_S)
+        assert "no problems" in host.run(job.format(2), timeout_s=TIMEOUT_S)
+
+
 def check_reads_and_writes(user: User, printed: str, name: str) -> None:
     assert f"{user.endpoint}/{name}/orders.csv" in printed
     assert get(user, f"{name}/orders.csv") == TABLE

@@ -42,6 +42,7 @@ from pyalluxio.master.commit.whole_changes import Begun, Change, Whole, WholeCha
 from pyalluxio.master.namespace.access_times import AccessTimes
 from pyalluxio.master.namespace.append_turns import AppendTurns
 from pyalluxio.master.namespace.reserved_files import ReservedFiles
+from pyalluxio.master.namespace.storage.costly_writes import CostlyWrites
 from pyalluxio.master.namespace.storage.current_names import CurrentNames
 from pyalluxio.master.namespace.storage.folder_records import FolderRecords
 from pyalluxio.master.namespace.storage.name_clashes import NameClashes
@@ -156,6 +157,7 @@ class FileSystemMaster:
             self._known_by,
             self.current_names,
         )
+        self.costly_writes = CostlyWrites()
         self.clashes = NameClashes(self.view, self.under_storages, clock.monotonic_s)
         self._store = store
         self._locations = locations

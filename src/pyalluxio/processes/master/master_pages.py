@@ -20,11 +20,13 @@ from pyalluxio.master.cluster.config_report import ServerConfiguration, servers_
 from pyalluxio.master.jobs.job import JobInfo, JobKind, JobRequest
 from pyalluxio.master.master import BlockPlaces, Master
 from pyalluxio.master.metastore.journal_disk import JournalDiskWatch
+from pyalluxio.master.namespace.storage.costly_writes import Pattern
 from pyalluxio.master.ops.conflicts import unresolved
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.mount import is_open_by_default
 from pyalluxio.master.rpc.files.file_service import SERVICE as FILES_OF_CLIENTS
 from pyalluxio.master.rpc.metrics_service import cluster_gauges
+from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.tx import COUNTERS, INODE_COUNT, INODES, MOUNTS
 from pyalluxio.obs.histogram import together
 from pyalluxio.processes.master.file_handlers import audit_of_jobs
@@ -203,6 +205,8 @@ class MasterPages:
             hiding_paths = sorted(filter(None, map(Listed(context).path_of, hiding[:LOST_EXAMPLES_MAX])))
             left = filter(None, (tx.get(INODES, inode.id) for inode in leftovers[:LOST_EXAMPLES_MAX]))
             leftover_paths = sorted(filter(None, map(Listed(context).path_of, left)))
+            patterns = master.file_system.costly_writes.patterns(master.clock.monotonic_s())
+            costly_renames, costly_appends = (each and _as_visible(context, each) for each in patterns)
             has_open_mounts = is_serving and is_open_by_default(context)
             age_costs = master.cache_use.age_costs(context) if is_serving else []
         gauges = {**own_gauges(master), **journal_gauges(journal, disk)}
@@ -242,6 +246,8 @@ class MasterPages:
             damaged_paths=damaged_paths,
             conflict_count=conflicts.file_count if is_serving else 0,
             conflict_paths=conflict_paths,
+            costly_renames=costly_renames,
+            costly_appends=costly_appends,
             hiding_count=len(hiding),
             hiding_paths=hiding_paths,
             leftover_count=len(leftovers),
@@ -301,3 +307,9 @@ class MasterPages:
         await self._others.close()
         await self._spaces.close()
         await self._contents.close()
+
+
+def _as_visible(context: ReadContext, pattern: Pattern) -> Pattern:
+    """Return a pattern without its folder, unless that still exists and the reader may see it."""
+    folder = inode_at(context.tx, pattern.folder)
+    return pattern if folder is not None and Listed(context).path_of(folder) else pattern._replace(folder="")

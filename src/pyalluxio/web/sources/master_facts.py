@@ -14,6 +14,7 @@ from pyalluxio.journal.status import JournalStatus
 from pyalluxio.master.blocks.workers import Worker, WorkerState
 from pyalluxio.master.cluster.takeovers import Leadership
 from pyalluxio.master.metastore.journal_disk import JournalDisk
+from pyalluxio.master.namespace.storage.costly_writes import Pattern
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.persist.persistence import PersistHistory
@@ -50,6 +51,7 @@ class MasterFacts(Struct, frozen=True):
     damaged_paths    some of these, which the reader may see
     conflict_count   files that met another program's when they were persisted, and are still kept aside
     conflict_paths   where some of them are, as far as the reader may see them
+    costly_renames   of files that were written through, as `costly_appends`; a hidden folder is ""
     hiding_count     files and folders that hide another one with the same name in the under storage
     hiding_paths     some of these, which the reader may see
     leftover_count   old incomplete files whose writers have no session
@@ -93,6 +95,8 @@ class MasterFacts(Struct, frozen=True):
     damaged_paths: Sequence[str] = ()
     conflict_count: int = 0
     conflict_paths: Sequence[str] = ()
+    costly_renames: Pattern | None = None
+    costly_appends: Pattern | None = None
     hiding_count: int = 0
     hiding_paths: Sequence[str] = ()
     leftover_count: int = 0

@@ -13,6 +13,7 @@ from pyalluxio.client.admin.problems import ERROR, NO_LEADER, WARNING, Problem, 
 from pyalluxio.master.blocks.lost_file_watch import silent_workers
 from pyalluxio.master.blocks.worker_facts import DirectorySpace
 from pyalluxio.master.blocks.workers import Worker, WorkerState
+from pyalluxio.master.namespace.storage.costly_writes import RECENT_S
 from pyalluxio.master.ops.lost_files import KEPT_DAYS
 from pyalluxio.master.ops.mount import SUPERUSER_REQUIRED
 from pyalluxio.master.rpc.calls_under_way import STUCK_S
@@ -37,6 +38,7 @@ def problems(facts: MasterFacts, members: QuorumView) -> tuple[Problem, ...]:
     own = [*_of_this_master(facts, members), *_of_quorum(members)]
     if facts.is_serving:
         own += [*_of_storages(facts), *_of_namespace(facts), *_of_space(facts), *_of_workers(facts), *_of_work(facts)]
+        own += _of_write_type(facts)
     return merged([*own, *facts.peer_reports.problems], has_leader=members.leader is not None)
 
 
@@ -185,6 +187,19 @@ def _of_work(facts: MasterFacts) -> Iterator[Problem]:
         text = "Recently files could not be written to the under storage; this is retried."
         fix = 'The leader\'s page "To be persisted" has the errors.'
         yield Problem("persists-fail", WARNING, text, fix, link="/persisting")
+
+
+def _of_write_type(facts: MasterFacts) -> Iterator[Problem]:
+    option = "Use `alluxio up --write-type ASYNC_THROUGH`, or mount with -o write_type=ASYNC_THROUGH"
+    if (renames := facts.costly_renames) is not None:
+        where = renames.folder and f" in {renames.folder}"
+        text = f"{words.size(renames.amount)}{where} were written through and then renamed, so the bucket copied them."
+        fix = f"{option}: files in a folder such as step-100.tmp are then uploaded once, after its rename."
+        yield Problem("costly-renames", WARNING, text, fix)
+    if (appends := facts.costly_appends) is not None:
+        where = appends.folder and f" in {appends.folder}"
+        text = f"A growing file{where} was written through {appends.amount:,} times within {RECENT_S / 60:.0f} minutes."
+        yield Problem("costly-appends", WARNING, text, f"{option}: the uploads of a log are then merged.")
 
 
 def _of_storages(facts: MasterFacts) -> Iterator[Problem]:

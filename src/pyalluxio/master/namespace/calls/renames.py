@@ -14,6 +14,7 @@ from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import DirectoryVanished
 from pyalluxio.master.state.inode_tree import lookup
 from pyalluxio.ufs import ConditionFailed
+from pyalluxio.ufs.registry import is_bucket
 
 
 async def rename(
@@ -55,6 +56,9 @@ async def rename(
         await metadata.resync(request.path)
         is_known_version = await master.change(user, request)
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
+    with master.view() as context:
+        if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):
+            master.costly_writes.renamed(request.path, request.new_path, master.clock.monotonic_s())
 
 
 async def _check_ttl(master: FileSystemMaster, metadata: Metadata, user: str, request: RenameRequest) -> None:

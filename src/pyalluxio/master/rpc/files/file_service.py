@@ -367,6 +367,9 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
         self._metadata.wrote(wanted.path)
         self._writers.completed(wanted.path)
         self._overwritten.completed(wanted.path)
+        if wanted.ufs_length:
+            path = wanted.path if move is None else move.new_path
+            self._master.costly_writes.stored(path, wanted.ufs_length, self._master.clock.monotonic_s())
         is_renamed = move is not None and self._master.is_done(move.operation_id)
         return messages.CompleteFilePResponse(tookXattr=bool(wanted.xattr) or None, isRenamed=is_renamed or None)
 
