@@ -157,6 +157,7 @@ nav:
           - Metadata sync: reference/rules/metadata-sync.md
           - The Python client: reference/rules/python-client.md
           - Reliability: reference/rules/reliability.md
+          - Configure: reference/rules/configure.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
