@@ -158,6 +158,7 @@ nav:
           - The Python client: reference/rules/python-client.md
           - Reliability: reference/rules/reliability.md
           - Configure: reference/rules/configure.md
+          - Logs: reference/rules/logs.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
