@@ -159,6 +159,7 @@ nav:
           - Reliability: reference/rules/reliability.md
           - Configure: reference/rules/configure.md
           - Logs: reference/rules/logs.md
+          - Masters: reference/rules/masters.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
