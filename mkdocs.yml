@@ -160,6 +160,7 @@ nav:
           - Configure: reference/rules/configure.md
           - Logs: reference/rules/logs.md
           - Masters: reference/rules/masters.md
+          - Workers: reference/rules/workers.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
