@@ -161,6 +161,7 @@ nav:
           - Logs: reference/rules/logs.md
           - Masters: reference/rules/masters.md
           - Workers: reference/rules/workers.md
+          - Upgrade: reference/rules/upgrade.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
