@@ -162,6 +162,7 @@ nav:
           - Masters: reference/rules/masters.md
           - Workers: reference/rules/workers.md
           - Upgrade: reference/rules/upgrade.md
+          - A mounted folder: reference/rules/mounted-folder.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
