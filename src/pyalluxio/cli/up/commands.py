@@ -39,9 +39,9 @@ from pyalluxio.wire.server import own_user
 DEMO = "demo"
 NETWORK_FILE_SYSTEMS = ("nfs", "cifs", "smb", "ceph", "lustre", "gpfs", "beegfs")
 WRITE_TYPES = {
-    "CACHE_THROUGH": "are in the storage when they return",
+    "CACHE_THROUGH": "are in the storage when the file is closed",
     "ASYNC_THROUGH": "return once the cache has them, and are stored in the background",
-    "THROUGH": "are in the storage when they return, and are not cached",
+    "THROUGH": "are in the storage when the file is closed, and are not cached",
 }
 
 folder_option = click.option(
