@@ -163,6 +163,7 @@ nav:
           - Workers: reference/rules/workers.md
           - Upgrade: reference/rules/upgrade.md
           - A mounted folder: reference/rules/mounted-folder.md
+          - Monitoring: reference/rules/watching.md
       - Python API:
           - reference/python/index.md
           - FileSystem: reference/python/file-system.md
