@@ -18,13 +18,14 @@ ALLOWED = frozenset({
     "ro", "rw", "noexec", "exec", "sync", "async", "dirsync", "nosymfollow", "nosuid", "nodev", *options.TIME_FLAGS,
     "allow_other", "default_permissions", "uid", "gid", "umask", "fmask", "dmask",
     "attr_timeout", "entry_timeout", "negative_timeout", "open_timeout",
-    "direct_io", "local_locks", "max_readahead", "staging_size", "write_type",
+    "direct_io", "local_locks", "logs", "max_readahead", "staging_size", "write_type",
     "alluxio.user.block.size.bytes.default", "alluxio.user.file.metadata.sync.interval",
     "alluxio.user.file.readtype.default", "alluxio.user.file.writetype.default",
     "alluxio.user.file.replication.durable", "alluxio.user.file.replication.max", "alluxio.user.file.replication.min",
 })  # fmt: skip
 # Without `$`: the value of a property may refer to other properties and to variables.
 _VALUE = re.compile(r"[A-Za-z0-9_.-]{0,32}")
+_PATTERNS = re.compile(r"[A-Za-z0-9_.*?/:-]{0,256}")
 _READ_ONLY = (VolumeCapability.SINGLE_NODE_READER_ONLY, VolumeCapability.MULTI_NODE_READER_ONLY)
 _OF_KUBERNETES = ("csi.storage.k8s.io/", "storage.kubernetes.io/")
 
@@ -70,7 +71,9 @@ def mount_options(capability: VolumeCapability, *, read_only: bool = False) -> l
         name, _, value = word.partition("=")
         if name not in ALLOWED:  # its value is not shown: it may be a secret
             raise InvalidArgument(f"A volume cannot have the mount option {name!r}. Use: {', '.join(sorted(ALLOWED))}.")
-        if not _VALUE.fullmatch(value):
+        if name == "logs" and not _PATTERNS.fullmatch(value):
+            raise InvalidArgument("The mount option logs takes up to 256 letters, digits and characters of _.*?/:-")
+        if name != "logs" and not _VALUE.fullmatch(value):
             raise InvalidArgument(f"The mount option {name} takes a number or a word of up to 32 characters.")
     options.parse(words)
     # The driver does not know the ids of a pod's processes, so by default the kernel must not judge by them.

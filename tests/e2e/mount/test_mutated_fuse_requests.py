@@ -28,7 +28,7 @@ from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
 from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, TRANSFER_IN, WORD, Op
 from pyalluxio.fuse.requests import Requests
-from pyalluxio.fuse.write import draft
+from pyalluxio.fuse.rules import drafts
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e.cluster import Cluster
 from tests.support.mutation import mutants
@@ -165,7 +165,7 @@ async def test_a_rename_into_itself_is_refused(cluster: Cluster, tmp_path: Path)
 async def test_every_damaged_request_gets_one_reply(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(draft, "GAP_BYTES_MAX", 1 << 20)  # a damaged offset must not store gigabytes of zeros
+    monkeypatch.setattr(drafts, "GAP_BYTES_MAX", 1 << 20)  # a damaged offset must not store gigabytes of zeros
     properties = {**cluster.client, "alluxio.user.file.writetype.default": "MUST_CACHE"}
     remaining, answers = mutants(SAMPLES, usual=400, full=30_000), set()
     async with await AsyncFileSystem.connect(properties=properties) as fs:

@@ -35,11 +35,17 @@ def capability(*flags: str, mode: str = "MULTI_NODE_MULTI_WRITER") -> VolumeCapa
         "write_type=${alluxio.home}",
         "attr_timeout=soon",
         "ro=1",
+        "logs=${alluxio.home}",
+        "logs=*.log:",
     ],
 )
 def test_options_beyond_the_mount_are_refused(flag: str) -> None:
     with pytest.raises(InvalidArgument):
         mount_options(capability("noexec", flag))
+
+
+def test_a_volume_can_name_its_logs() -> None:
+    assert options.parse(mount_options(capability("logs=*.out:runs/*"))).logs == "*.out:runs/*"
 
 
 def test_options_apply_but_cannot_undo_a_read_only_mode() -> None:

@@ -239,8 +239,8 @@ class Continuation:
         place = 0 if node.last_parent is None else node.last_parent.id, is_attached, node.name
         is_unstored, kept = node.is_dirty or node.id in self._lost, self._tree.copies.kept.get(node.id)
         copy, tail = (None, kept) if isinstance(kept, Log) else (kept, None)
-        facts = node.inode, node.lookups, node.is_deleted, is_unstored, node.attributes
-        return _Node(node.id, *place, *facts, copy, tail, node.parent is not None)
+        facts = *place, node.inode, node.lookups, node.is_deleted, is_unstored, node.attributes
+        return _Node(node.id, *facts, copy, tail, node.parent is not None)
 
     def _is_append(self, request: Request) -> bool:
         """Return whether a request is a write to a log."""

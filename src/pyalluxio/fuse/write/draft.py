@@ -328,7 +328,7 @@ class Draft:
             path = tree.nodes.path(node)
             status = await tree.status(path)
             stored = status and Attributes.of(status)
-            step = state.at_restart(node.attributes.file_id, kept.upload_id, stored and stored.version)
+            step = state.at_restart(node.attributes.file_id, kept.upload_id, stored.version if stored else None)
             if step is AtRestart.GIVE_UP:
                 raise self._replaced()
             self._unchanged = stored or self._unchanged
