@@ -40,10 +40,13 @@ BUGS: dict[str, tuple[Any, str, str, str]] = {
 }
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
-def test_no_acknowledged_addition_is_lost(seed: int) -> None:
+def test_no_acknowledged_addition_is_lost() -> None:
     """Two holders, or one that has slept through the end of its session, would undo each other's work."""
-    LockingCluster(seed).run()
+    added_count = 0
+    for cluster in map(LockingCluster, range(SEEDS)):
+        cluster.run()
+        added_count += len(cluster.acknowledged)
+    assert added_count > 5 * SEEDS
 
 
 @pytest.mark.parametrize(

@@ -130,7 +130,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
     return {
         "ServiceVersionClientService": {"getServiceVersion": [Case({}, OK, OK, is_open=True)]},
         "GrantService": {"Authorize": refused()},
-        "LeaseService": {"RenewLease": refused(), "ReportReads": refused()},
+        "LeaseService": {"RenewLease": refused(), "ReportReads": refused(), "AdoptObjects": refused()},
         "HoldService": {
             "HoldFiles": reads(OK, fileIds=[it.file_id]),
             "GetDeletedFile": [Case({"fileId": it.file_id}, HIDDEN, HIDDEN)],
@@ -140,7 +140,7 @@ def _of_masters(it: Private) -> dict[str, dict[str, list[Case]]]:
             "OpenSession": reads(OK),
             "SetLock": reads(lock={"path": FILE, "ranges": [0, 9, 0]})
             + reads(lock={"path": f"{FOLDER}/missing", "ranges": [0, 9, 0]}),
-            "EndSessions": refused(OK, client="host:/mnt"),
+            "EndSessions": refused(client="host:/mnt"),
         },
         "FetchedObjectService": {"ReportAttributes": refused()},
         "StorageLimitService": {"TakeAllowance": refused()},

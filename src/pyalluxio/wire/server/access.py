@@ -99,7 +99,7 @@ RULES: Final[dict[str, dict[Rule, str]]] = {
     "pyalluxio.block.GrantService": {NODE: "Authorize"},
     "pyalluxio.lease.LeaseService": {NODE: "AdoptObjects RenewLease ReportReads"},
     "pyalluxio.block.HoldService": {READER: "HoldFiles GetDeletedFile"},
-    "pyalluxio.session.SessionService": {READER: "RenewSession OpenSession SetLock", WRITER: "EndSessions"},
+    "pyalluxio.session.SessionService": {READER: "RenewSession OpenSession SetLock", SUPERUSER: "EndSessions"},
     "pyalluxio.quota.QuotaService": {SUPERUSER: "SetQuota RemoveQuota ListQuotas"},
     "pyalluxio.quota.ShareService": {NODE: "SyncShares"},
     # --- workers, whose `worker/access/guard.py` checks the files ---

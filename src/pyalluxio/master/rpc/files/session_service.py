@@ -6,7 +6,7 @@ from functools import partial
 from itertools import pairwise
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AccessDenied, InvalidArgument, ResourceExhausted, Unimplemented
+from pyalluxio.errors import InvalidArgument, ResourceExhausted, Unimplemented
 from pyalluxio.journal.entries import LockEntry
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata
@@ -19,7 +19,6 @@ from pyalluxio.master.state import features
 from pyalluxio.master.state.features import Feature
 from pyalluxio.master.state.inode_tree import inode_at
 from pyalluxio.master.state.sessions import epoch_of, locks_of
-from pyalluxio.wire.auth.users import terms_of
 from pyalluxio.wire.gen import session_pb2 as pb
 from pyalluxio.wire.server.handlers import Call
 from pyalluxio.wire.sessions import NAME_LENGTH_MAX, RANGES_MAX, WRITTEN_FILES_MAX, as_numbers, ranges_of
@@ -85,8 +84,6 @@ class SessionService:
         await self._metadata.bring_back(path)
 
     async def end_sessions(self, request: pb.EndSessionsRequest, call: Call) -> pb.EndSessionsResponse:
-        if terms_of(call.user).paths:
-            raise AccessDenied("A credential that is limited to some paths cannot end sessions.")
         await self._sessions.end(str(call.user), request.client)
         return pb.EndSessionsResponse()
 

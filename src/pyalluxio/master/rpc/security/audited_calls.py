@@ -71,6 +71,7 @@ IN_SECURE_MODE = ADMINISTRATION | {
     "ClearMetrics": "clearMetrics",
     "Collect": "collect",
     "CreateToken": "createToken",
+    "EndSessions": "endSessions",
     "ListStatusPartial": "listStatus",
     "RemovePathConfiguration": "removePathConfiguration",
     "RemoveQuota": "removeQuota",
