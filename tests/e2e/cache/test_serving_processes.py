@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits
 from pyalluxio.errors import AlluxioError, PermissionDenied, Unauthenticated
 from pyalluxio.processes.local import proc, ready
 from pyalluxio.wire.auth.tls import Tls
@@ -245,14 +246,14 @@ async def test_a_killed_serving_process_leaves_nothing_locked(served: Cluster, w
 def test_read_links_are_spread_and_need_no_main_process(served: Cluster, worker: ServerProcess) -> None:
     """All links arrive at the main process, whose one core would limit the worker."""
     cached_block(served, "/spread")
-    pids = [*serving_pids(worker), worker.pid]
+    pids = [worker.pid, *serving_pids(worker)]  # the writer's link has had the first turn
     with served.file_system(**REMOTE) as one, served.file_system(**REMOTE) as other:
         for fs, pid in zip((one, other), pids, strict=True):
             before = io_bytes(pid)[1]
             with fs.open("/spread") as file:
                 assert all(file.pread(at, MB) == CONTENT[:MB] for at in (9 * MB, 3 * MB, 30 * MB))
             assert io_bytes(pid)[1] - before >= 2 * MB
-        with one.open("/spread") as file:
+        with other.open("/spread") as file:
             counted = metric(worker, "Worker_BytesReadCache")
             os.kill(worker.pid, signal.SIGSTOP)
             try:
@@ -310,6 +311,24 @@ async def test_sigterm_lets_an_open_write_finish(worker: ServerProcess) -> None:
     assert worker.stop() == 0
     assert (worker.home / f"tier/alluxioworker/{block_id}").read_bytes() == CONTENT[: 2 * MB]
     assert proc.start_ticks(serving) is None
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("login", [MAIN, FIRST_SERVING], ids=["main process", "serving process"])
+async def test_sigterm_lets_a_write_finish_whose_login_is_elsewhere(worker: ServerProcess, login: int) -> None:
+    """The process with the login has no open stream, and so ends that login at once."""
+    block_id = next(_new_blocks)
+    steer(worker, login)
+    async with connected(worker) as channel:
+        if login == FIRST_SERVING:
+            (await channel.read_link()).close()  # the next link goes to the main process
+        writer = await RemoteWriter.open(channel, pb.WriteRequestCommand(id=block_id), WriteLimits())
+        os.kill(worker.pid, signal.SIGTERM)
+        await until(lambda: proc.is_free(HOST, port_of(worker)), 30, "the end of listening")
+        await writer.write(memoryview(CONTENT)[: 8 * MB])
+        await writer.close()
+    assert worker.stop() == 0
+    assert (worker.home / f"tier/alluxioworker/{block_id}").read_bytes() == CONTENT[: 8 * MB]
 
 
 @pytest.fixture

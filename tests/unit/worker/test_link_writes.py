@@ -152,3 +152,12 @@ async def test_a_link_that_was_closed_while_idle_fails_no_block(worker: WorkerUn
     await finish(worker, await begin(worker))
     next(iter(worker.server.reads.links)).drop("its place is needed")
     await finish(worker, await begin(worker, B), B)
+
+
+async def test_no_block_is_committed_after_the_end_of_its_login(worker: WorkerUnderTest) -> None:
+    writer = await begin(worker)
+    await writer.write(DATA)
+    worker.server.registry.forget(worker.channel.channel_id)
+    with pytest.raises(Unavailable):
+        await writer.close()
+    await until_discarded(worker)

@@ -99,10 +99,14 @@ class Dispatcher:
         self.shares = shares
         self._on_refused = on_refused
 
-    async def serve(self, handler: Handler, call: Call, stream: CallStream) -> None:
-        """Carry out a call of any kind, and end it."""
+    async def serve(self, handler: Handler, call: Call, stream: CallStream, *, has_login: bool = False) -> None:
+        """Carry out a call of any kind, and end it.
+
+        has_login  its transport has given it its identity, and ends it with that login
+        """
         current_request.set(call)
-        await self.run(handler.method.path, handler.method.name, self._exchange(handler, call, stream), stream.end)
+        work = self._exchange(handler, call, stream, None if has_login else self._gate)
+        await self.run(handler.method.path, handler.method.name, work, stream.end)
 
     def in_turns(self, path: str, call: Call, work: Awaitable[None], *, has_turn: bool = False) -> Awaitable[None]:
         """Return the work of a call that has its identity, for the current task, by rule 5."""
@@ -189,18 +193,18 @@ class Dispatcher:
             self._on_fatal(error)
         return True
 
-    async def _exchange(self, handler: Handler, call: Call, stream: CallStream) -> None:
-        method, gate = handler.method, self._gate
+    async def _exchange(self, handler: Handler, call: Call, stream: CallStream, gate: Gate | None) -> None:
+        method = handler.method
         if gate is not None:
             if gate.must_look_up(handler, call.channel_id):
                 await gate.look_up(call.channel_id)
             call.identity = gate.identify(handler, call.channel_id)
             if gate.is_secure and handler.authenticated and (method.client_streaming or method.server_streaming):
                 gate.end_with_login(call.channel_id or "")
-        await self.in_turns(method.path, call, self._carry_out(handler, call, stream))
+        await self.in_turns(method.path, call, self._carry_out(handler, call, stream, gate))
 
-    async def _carry_out(self, handler: Handler, call: Call, stream: CallStream) -> None:
-        method, gate = handler.method, self._gate
+    async def _carry_out(self, handler: Handler, call: Call, stream: CallStream, gate: Gate | None) -> None:
+        method = handler.method
         if method.client_streaming:
             with nullcontext() if gate is None else gate.stream_open(handler):
                 await _send_all(handler, handler.function(_Requests(stream, handler, gate, call), call), stream)

@@ -140,6 +140,7 @@ class ReadPort:
             link.drop(f"it has not greeted within {GREETING_TIMEOUT_S:g} s")
         for link in list(self.links):
             if link in self.calls:
+                self.gate.note_use(link.channel_id)
                 self.calls[link].check_client()
             elif (rested_s := at_s - link.used_s) < 2 * SWEEP_S:
                 self.gate.note_use(link.channel_id)
@@ -365,7 +366,7 @@ class ReadLink:
         stream = self._port.calls[self]
         try:
             with closing(account):
-                await self._port.dispatcher.serve(handler, self.call, stream)
+                await self._port.dispatcher.serve(handler, self.call, stream, has_login=True)
             await stream.finish()
         except BaseException:
             self.drop("its call was cancelled")
