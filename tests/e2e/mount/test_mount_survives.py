@@ -266,7 +266,10 @@ def test_changes_of_a_map_survive_a_crash_during_their_commit(host: Host, fs: Fi
     wait_until(lambda: fs.read_bytes("/mapped") == b"new", 60, "the stored change")
 
 
-@pytest.mark.parametrize("release", [pytest.param("", id="this version"), "100f9ef8"])
+@pytest.mark.parametrize(
+    "release",
+    [pytest.param("", id="this version"), "100f9ef8", pytest.param("28190f90", id="format 2", marks=pytest.mark.full)],
+)
 def test_an_upgrade_runs_the_callers_version_and_writers_continue(host: Host, fs: FileSystem, release: str) -> None:
     """In the foreground, where the service manager watches the first process.
 
