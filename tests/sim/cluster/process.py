@@ -36,7 +36,7 @@ class Process:
         self.tasks: dict[asyncio.Future[Any], None] = {}
         self.connections: dict[Connection, None] = {}
         self.files: dict[int, tuple[int, str]] = {}  # by simulated descriptor: the real one, and the path
-        self.postponed: list[tuple[Any, tuple[Any, ...], contextvars.Context]] | None = None  # while it is paused
+        self.postponed: list[asyncio.Handle] | None = None  # while it is paused
         self.has_free_descriptors = True
         self._context = contextvars.Context()
         self._context.run(CURRENT.set, self)
@@ -66,8 +66,7 @@ class Process:
 
     def _continue(self) -> None:
         postponed, self.postponed = self.postponed or [], None
-        for callback, args, context in postponed:
-            self.cluster.loop.call_soon(callback, *args, context=context)
+        self.cluster.loop._ready.extend(postponed)  # type: ignore[attr-defined]
 
     def kill(self) -> None:
         """End the process; the kernel closes its files and connections."""
@@ -128,19 +127,25 @@ class ClusterLoop(VirtualLoop):
         return task
 
     def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
-        return super().call_soon(self._step, callback, args, context, context=context)
+        own: list[Any] = []
+        own.append(super().call_soon(self._step, callback, args, own, context=context))
+        return own[0]
 
     call_soon_threadsafe = call_soon
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.TimerHandle:
-        return super().call_at(when, self._step, callback, args, context, context=context)
+        own: list[Any] = []
+        own.append(super().call_at(when, self._step, callback, args, own, context=context))
+        return own[0]
 
-    def _step(self, callback: Callable[..., object], args: tuple[Any, ...], context: Any) -> None:
-        process = CURRENT.get()
+    def _step(self, callback: Callable[..., object], args: tuple[Any, ...], own: list[asyncio.Handle]) -> None:
+        """`own` has the handle of this step, which may still be cancelled while its process is paused."""
+        process, handle = CURRENT.get(), own.pop()
         if self.is_over:
             callback(*args)
         elif process is not None and process.postponed is not None:
-            process.postponed.append((callback, args, context or contextvars.copy_context()))
+            own.append(handle)
+            process.postponed.append(handle)
         elif process is None or process.is_alive:
             self.step_count += 1
             callback(*args)
