@@ -486,7 +486,7 @@ class S3Objects(ObstoreObjects):
         try:
             reply = await self.head_reply(key)
             found = self._examined(key, reply)
-            return found and (found, await self.attributes_of(key, reply, with_tags=with_tags))
+            return None if found is None else (found, await self.attributes_of(key, reply, with_tags=with_tags))
         except UfsFileDoesNotExist:
             return None
 
