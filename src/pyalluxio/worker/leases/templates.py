@@ -78,5 +78,5 @@ class Template:
 
 def _format_of(text: str) -> tuple[bytes, Callable[[tuple[bytes, ...]], Any]]:
     """Return a format, and a function that picks its arguments from the values."""
-    numbers = [ord(gap) - _FIRST_GAP for gap in _GAP.findall(text)]
+    numbers: list[int | slice] = [ord(gap) - _FIRST_GAP for gap in _GAP.findall(text)]
     return _GAP.sub("%b", text.replace("%", "%%")).encode("latin-1"), itemgetter(*numbers or [slice(0)])
