@@ -13,8 +13,9 @@ from dataclasses import replace
 import pytest
 
 from pyalluxio.client import FileSystem
+from pyalluxio.client.admin import cache_use
 from pyalluxio.errors import NotFound, PermissionDenied
-from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE
+from pyalluxio.wire.blocks.read_frames import FETCHES, ONLY_WHOLE, WITH_ATTRIBUTES, WITH_STATUS
 from tests.support.e2e import secure
 from tests.support.e2e.bucket_front import Front
 from tests.support.e2e.worker_processes import calls, metric, until_serving
@@ -106,6 +107,7 @@ def tree(shared):
     tree.fs.set_acl(f"{tree.top}/inherits", "MODIFY", ["default:user:ann:---"])
     options = {"write_type": "ASYNC_THROUGH", "persistence_wait_ms": 3_600_000}
     tree.fs.write_bytes(tree.put("newer"), b"written", overwrite=True, **options)
+    tree.fs.append(tree.put("log"), b" and more", **options)
     tree.fs.mount(f"{tree.top}/mounted", f"s3://{tree.service.new_bucket()}/", properties=tree.service.options)
     tree.open()
     return tree
@@ -144,6 +146,7 @@ def test_the_namespace_wins_over_the_bucket(tree):
         with pytest.raises(PermissionDenied):
             tree.ann.read_bytes(path)
     assert tree.ann.read_bytes(f"{tree.top}/newer") == b"written"
+    assert tree.ann.read_bytes(f"{tree.top}/log") == b"stored and more"
     tree.service.put(tree.name, "outside", b"secret")
     for name in ("../outside", "closed//new", "./private", "x/../private", "private/"):
         assert tree.at_worker(f"{tree.top}/{name}") is None
@@ -169,6 +172,29 @@ def test_a_reader_by_block_joins_a_fetch_by_path(tree):
     with tree.ann.open_file(path, status=tree.ann.get_status(path, confirm_absence=True)) as file:
         assert file.read() == b"stored"
     assert tree.of_objects()["GET"] == 1
+
+
+def test_a_listed_file_takes_one_request_with_its_attributes(tree):
+    """This is what the S3 endpoint asks for."""
+    path, fs = tree.put("listed/file"), tree.ann
+    fs.list_status(f"{tree.top}/listed", load_metadata_type="ALWAYS")
+    tree.requests()
+    hit = fs._run(fs._core.context.hits.look_up(path, FETCHES | WITH_STATUS | WITH_ATTRIBUTES, -4, 4))
+    assert (hit.data, tree.of_objects()) == (b"ored", {"GET": 1})
+
+
+def test_a_fetch_counts_for_the_user_who_has_caused_it(tree):
+    """What a mounted folder has only looked up counted for the last reader of any file."""
+
+    def counts():
+        use = tree.fs._run(cache_use.ask(tree.fs._core.context.master, waits_for_census=False))
+        return [(row["missBytes"], row["fetchedBytes"]) for row in use["users"] if row["name"] == "bob"]
+
+    with FileSystem(properties=tree.site.certified("bob") | REMOTE) as bob:
+        wait_until(lambda: tree.at_worker(tree.put(), bob))
+        assert tree.at_worker(tree.put())
+        assert bob._run(bob._core.context.hits.look_up(tree.put(content=bytes(100)), FETCHES | WITH_STATUS))
+    wait_until(lambda: counts() == [(6, 106)])
 
 
 @pytest.mark.parametrize("change", ["chmod", "chmod above", "create", "rename into", "delete"])
@@ -224,10 +250,21 @@ def test_missing_and_large_files_go_back_to_the_leader(shared):
     assert tree.of_objects() == {"GET": 3}
 
 
+def test_an_append_closes_the_tree(shared):
+    """Readers would get the object, which lacks the new bytes until they are persisted."""
+    tree = Tree(shared)
+    path = tree.put()
+    tree.open()
+    assert tree.at_worker(path) == b"stored"
+    tree.fs.append(path, b" and more", write_type="ASYNC_THROUGH", persistence_wait_ms=3_600_000)
+    assert tree.at_worker(tree.put()) is None
+    assert tree.ann.read_bytes(path) == b"stored and more"
+
+
 def test_workers_revalidate(shared):
     """Each file of an epoch would cost the leader a request; or an old version would stay, or an outage stop hits."""
     tree, master = Tree(shared, **{AGE: "2s"}), shared[0].cluster.master
-    same, replaced, deleted, *_ = paths = [tree.put() for _ in range(6)]
+    same, replaced, deleted, *_, announced = paths = [tree.put() for _ in range(7)]
     wait_until(lambda: all(map(tree.ann.read_bytes, paths)) and all(map(tree.at_worker, paths)), what="leases")
     end_s = time.monotonic() + 2
     wait_until(lambda: time.monotonic() > end_s, what="the maximum age")
@@ -237,8 +274,11 @@ def test_workers_revalidate(shared):
     with ThreadPoolExecutor(4) as threads:
         assert set(threads.map(tree.ann.read_bytes, [same] * 8)) == {b"stored"}
     assert (tree.of_objects(), (calls(master) - before)["GetStatus"]) == ({"HEAD": 1}, 0)
+    with tree.ann.prefetch([announced]):
+        wait_until(lambda: any(each.path == announced for each in tree.recorder.requests), what="a check ahead")
+    assert (tree.of_objects(), (calls(master) - before)["GetStatus"]) == ({"HEAD": 1}, 0)
     assert tree.ann.read_bytes(replaced) == b"STORED"
     with pytest.raises(NotFound):
         tree.ann.read_bytes(deleted)
     tree.recorder.answer(lambda request: request.path.startswith(f"/{tree.name}"), s3_error(503, "ServiceUnavailable"))
-    assert [tree.ann.read_bytes(path) for path in paths[3:]] == [b"stored"] * 3
+    assert [tree.ann.read_bytes(path) for path in paths[3:6]] == [b"stored"] * 3

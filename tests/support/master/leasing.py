@@ -33,9 +33,9 @@ class Holder:
         self._service = LeaseService(
             master.conf, master.file_system, master.metadata, master.recalls, master.leases, None
         )
-        self._renewals = renewals.Renewals(self.table, self._call)
-        self._renewals.open(size_bytes)
-        self._task = asyncio.create_task(self._renewals.run(lambda: worker_id))
+        self.renewals = renewals.Renewals(self.table, self._call)
+        self.renewals.open(size_bytes)
+        self._task = asyncio.create_task(self.renewals.run(lambda: worker_id))
 
     async def _call(self, rpc: Method, request: Any, timeout_s: float) -> Any:
         await asyncio.sleep(0)
@@ -48,7 +48,7 @@ class Holder:
     async def stop(self) -> None:
         self._task.cancel()
         await asyncio.wait([self._task])
-        await self._renewals.close()
+        await self.renewals.close()
         assert self._task.cancelled(), self._task.result()
 
     def find(self, path: str, user: str = OWNER, flags: int = OPENS, **terms: Any) -> Any:

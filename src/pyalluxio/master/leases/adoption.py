@@ -20,11 +20,10 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.storage_findings import found_status
 from pyalluxio.master.namespace.sync.first_reads import looked_up_status
 from pyalluxio.master.namespace.sync.ufs_sync import Metadata, Wanted
-from pyalluxio.master.ops import load_metadata, sync_metadata
+from pyalluxio.master.ops import load_metadata, object_attributes, sync_metadata
 from pyalluxio.master.ops.context import Chunks, OpContext
 from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.ops.load_metadata import FoundStatus
-from pyalluxio.master.ops.object_attributes import is_stored
 from pyalluxio.master.ops.step_budget import StepBudget
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import Lookup, lookup
@@ -68,8 +67,9 @@ class Adoption:
                     context = yield
                 ufs, folder, implied = buckets[each.mountId]
                 if status := looked_up_status(each.found, folder, paths.name(each.path)):
+                    age_s = min(ADOPTED_WITHIN_S, max(0.0, self._master.clock.monotonic_s() - each.askedS))
                     with suppress(AlluxioError):  # it leads through a file, for example
-                        self._adopt(context, each, first_reads.found(ufs, status), implied, adoption)
+                        self._adopt(context, each, first_reads.found(ufs, status, int(age_s * 1000)), implied, adoption)
             return reply
 
         reply = await self._master.write_in_parts(adopt_all)
@@ -101,9 +101,12 @@ class Adoption:
             options = replace(self._options, is_opened=fetched.isOpened)
             inode = load_metadata.load_path(context, path, {**dict.fromkeys(new, implied), path: status}, options)
             if not is_listed and self._metadata.revalidation.has_max_age(path):
-                self._unlisted.append((new[0] if new else path, mount.path, asked_s))
+                first_new = next((folder for folder in new if not times.is_unloaded(folder, mount.path)), path)
+                self._unlisted.append((first_new, mount.path, asked_s))
         elif self._is_same(path, inode, status):
             context.settings.note_use(inode.id)
+            if status.xattr and object_attributes.are_unknown(inode):
+                object_attributes.record(context, inode, status.xattr)
             if fetched.isOpened:
                 self._master.access_times.note(inode.id, inode.last_accessed_ms, context.now_ms)
         else:
@@ -119,7 +122,7 @@ class Adoption:
         return bool(published.open and published.below((found.path_of(len(found.inodes)),)))
 
     def _is_same(self, path: str, inode: Inode, status: FoundStatus) -> bool:
-        if not is_stored(inode) or is_under_way(inode):
+        if not object_attributes.is_stored(inode) or is_under_way(inode):
             return False
         change = sync_metadata.decide(inode, status).change
         if change is sync_metadata.Change.NOTHING and inode.length_bytes == status.length_bytes:

@@ -29,6 +29,7 @@ from pyalluxio.path import ROOT
 from pyalluxio.ufs.attributes import AS_OF, OF_OBJECT
 
 OF_PROPERTIES = (PathPropertiesEntry, RemovePathPropertiesEntry)
+_OF_TREES = (*OF_PROPERTIES, LeaseEntry)
 
 
 def changed_paths(
@@ -70,9 +71,12 @@ def touched_paths(
         if new is None or (old is None and loaded.repeats_storage(batch, inode_id)):
             continue
         if old is None or (old.parent_id, old.name) != (new.parent_id, new.name):
-            touched.setdefault(path_of(batch, new), False)
+            path = path_of(batch, new)  # a tree below a new folder is open if its inodes were forgotten
+            touched[path] = new.is_directory or touched.get(path, False)
     for entry in entries:
-        if type(entry) is PublicationEntry:
+        if isinstance(entry, _OF_TREES) and entry.path in changed:  # even if this batch forgets that path
+            touched[entry.path] = True
+        elif type(entry) is PublicationEntry:
             touched.setdefault(entry.path, False)
         elif type(entry) is UpdateInodeEntry and entry.xattr and entry.creation_time_ms is not None:
             begun = (value for name, value in entry.xattr.items() if name.startswith(intents.PREFIX))

@@ -121,7 +121,7 @@ class Surveys:
     def _begin(self, context: ReadContext, top: str, mount_id: int, like: FoundStatus) -> Survey | None:
         found, (ufs_path, mount) = lookup(context.tx, top), context.mounts.resolve(top)
         ages, _ = self._metadata.revalidation.ages_at(context, top, Wanted(), Descendants.ALL)
-        inode, is_usable = found.inode, features.is_on(context.tx, features.Feature.LEASES) and ages.may_reuse
+        inode, is_usable = found.inode, features.is_on(context.tx, features.Feature.OPEN_TREES) and ages.may_reuse
         if inode is None or not inode.is_directory or inode.pinned or not is_usable or ages.known_s < PAUSE_S:
             return None
         if mount.mount_id != mount_id or shown_uri(ufs_path) != ufs_path:

@@ -50,6 +50,8 @@ class Feature(Enum):
     LEASES = (4, "workers answer for paths under leases")
     # An older leader would not tell them when a path is declared stale.
     INHERITED_AGES = (5, "standbys know when the storage has confirmed a path")
+    # An older leader would create files in such a tree without closing it.
+    OPEN_TREES = (5, "workers fetch the small files of a tree without asking the leader")
     SESSIONS = (5, "sessions of clients, with their locks and incomplete files")
     APPENDS = (5, "an append makes a version that shares the blocks of the old one")
 

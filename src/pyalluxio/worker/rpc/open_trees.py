@@ -63,8 +63,8 @@ class Answer(NamedTuple):
 class _Object:
     """One request, until its adoption. readers  those that have had all of it: user, and whether it may be cached"""
 
-    def __init__(self, file: Uncached, fetch: MemoryFetch, asked: Moment) -> None:
-        self.tree, self.fetch, self.asked = file.tree, fetch, asked
+    def __init__(self, file: Uncached, fetch: MemoryFetch, asked: Moment, user: str) -> None:
+        self.tree, self.fetch, self.asked, self.user = file.tree, fetch, asked, user
         self.report = pb.FetchedObject(
             path=file.path, mountId=file.tree.mount_id, leadership=file.tree.leadership, askedS=asked.leaders_s
         )
@@ -97,7 +97,7 @@ class OpenTrees:
         if not (
             status and status.block_ids[0] in self._fetches.running and self._renewals.now().own_s < status.fresh_s
         ):
-            new = self._objects.get(file.path) or self._begin(file, flags)
+            new = self._objects.get(file.path) or self._begin(file, flags, identity.user)
             if new is None or new.tree.number != file.tree.number:
                 return None
             new.report.isOpened |= flags & (frames.OPENS | frames.KEEPS_ACCESS_TIME) == frames.OPENS
@@ -142,7 +142,7 @@ class OpenTrees:
 
     # --- the bucket -------------------------------------------------------------------------------------------------
 
-    def _begin(self, file: Uncached, flags: int) -> _Object | None:
+    def _begin(self, file: Uncached, flags: int, user: str) -> _Object | None:
         tree, fetches, asked = file.tree, self._fetches, self._renewals.now()
         ufs_path = f"{tree.ufs_path.removesuffix('/')}/{file.path.removeprefix(tree.prefix)}"
         if ufs_path in fetches.unnamed or fetches.has_just_fetched(ufs_path):
@@ -152,7 +152,7 @@ class OpenTrees:
             fetch := fetches.begin_unnamed(tree.mount_id, ufs_path, tree.length_max, with_attributes=with_attributes)
         ) is None:
             return None
-        new = self._objects[file.path] = _Object(file, fetch, asked)
+        new = self._objects[file.path] = _Object(file, fetch, asked, user)
         fetches.unnamed[ufs_path] = partial(self._until_adopted, new)
         fetch.request.add_done_callback(partial(self._arrive, new))
         return new
@@ -240,4 +240,5 @@ class OpenTrees:
     def _end(self, new: _Object) -> None:
         del self._objects[new.report.path], self._fetches.unnamed[new.fetch.block.ufs_path]
         new.has_ended.set()
+        count_for(new.user)  # the fetch of content that is never read
         new.fetch.leave()

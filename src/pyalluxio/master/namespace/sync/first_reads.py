@@ -211,10 +211,10 @@ class FirstReads:
             if inode is not None and not inode.is_directory:
                 self._lengths.note(context.mounts.mount_of(path).mount_id, inode.length_bytes)
 
-    def found(self, ufs: ObjectUfs, status: UfsStatus) -> FoundStatus:
-        """Convert a status; attributes get the time at which they were read."""
+    def found(self, ufs: ObjectUfs, status: UfsStatus, age_ms: int = 0) -> FoundStatus:
+        """Convert a status; attributes get the time at which they were read, `age_ms` ago."""
         if status.xattr:
-            as_of = object_attributes.as_of(status.last_modified_ms, self._master.clock.now_ms())
+            as_of = object_attributes.as_of(status.last_modified_ms, self._master.clock.now_ms() - age_ms)
             xattr = {name: value for name, value in status.xattr.items() if value}
             status = replace(status, xattr={**xattr, AS_OF: as_of})
         return found_status(ufs, status, status.name)

@@ -1,0 +1,164 @@
+"""When the leader lets a worker fetch files by itself, and what it makes of the reports."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from pyalluxio.journal.entries import ForgetEntry, PathPropertiesEntry
+from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
+from pyalluxio.master.namespace.storage.storage_findings import Wanted
+from pyalluxio.master.ops.sync_tree import Area
+from pyalluxio.master.state.features import Feature
+from pyalluxio.ufs.attributes import CONTENT_TYPE, Attributes
+from pyalluxio.ufs.objects.objects import Fetched
+from pyalluxio.wire.auth.sasl import Identity
+from pyalluxio.wire.blocks.read_frames import FETCHES
+from pyalluxio.wire.gen import lease_pb2 as pb
+from pyalluxio.worker.leases.table import Uncached
+from pyalluxio.worker.rpc.first_reads import response_for
+from tests.support.master.leasing import Holder, leasing
+from tests.support.master.master_harness import Harness, settle
+from tests.support.master.memory_bucket import MemoryBucket
+from tests.support.waiting import until
+
+TOP = "/data/set"
+
+
+@dataclass
+class Site:
+    bucket: MemoryBucket
+    cluster: Harness
+    holder: Holder
+
+    def is_open(self) -> bool:
+        return isinstance(self.holder.table.find(f"{TOP}/new".encode(), Identity("ann", "ann"), FETCHES), Uncached)
+
+    def fetch(self, name: str, attributes: Attributes | None = None) -> Any:
+        """Return the report of a GET that is sent now."""
+        self.cluster.clock.ms += 10
+        asked, path = self.holder.renewals.now(), f"{TOP}/{name}"
+        found = response_for(Fetched(self.bucket.objects[path[1:]], None, attributes))
+        return pb.FetchedObject(
+            path=path, mountId=1, leadership=asked.leadership, askedS=asked.leaders_s, found=found, wantsStatus=True
+        )
+
+    async def adopt(self, report: Any) -> Any:
+        return (await self.holder.renewals.adopt(pb.AdoptRequest(objects=[report]))).adoptions[0]
+
+    async def list_names(self, folder: str) -> None:
+        revalidation = self.cluster.master.metadata.revalidation
+        await revalidation.list_page(Area(folder, recursive=False, loads=False), "", Wanted(), revalidation.now_s())
+
+    async def forget(self, *paths: str, then: Any = ()) -> None:
+        entries = [*[ForgetEntry((await self.cluster.status(path)).fileId) for path in paths], *then]
+        await self.cluster.master.pipeline.submit(lambda batch: list(map(batch.emit, entries)))
+        self.cluster.master.metadata.forgot(list(paths))
+
+
+@pytest.fixture
+async def site() -> AsyncIterator[Site]:
+    bucket = MemoryBucket(f"data/set/{name}" for name in ("a", "clip/1", "clip/2"))
+    async with leasing(disk := bucket.disk()) as (cluster, [holder]):
+        site = Site(bucket, cluster, holder)
+        await cluster.status(TOP)
+        serial = (outbox := cluster.master.leases.outboxes[holder.id]).serial
+        # The first replies to a worker close its trees.
+        await until(lambda: cluster.master.recalls.wake(outbox.holder) or outbox.serial > serial + 2)
+        for _ in range(32):
+            cluster.master.leases.read_cold(f"{TOP}/a")
+        await until(site.is_open)
+        yield site
+    disk.check()
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+async def test_trees_stay_closed_while_a_master_would_not_close_them(is_mixed: bool) -> None:
+    disk = MemoryBucket(["data/set/a"]).disk()
+    disk.feature_level = Feature.OPEN_TREES.level - is_mixed
+    async with leasing(disk) as (cluster, _):
+        await cluster.status(TOP)
+        assert (await cluster.master.leases.surveys.begin(TOP) is None) == is_mixed
+
+
+async def test_a_new_folder_above_a_forgotten_tree_closes_it(site: Site) -> None:
+    """All users could read the objects that appear in a private folder."""
+    await site.forget(TOP, "/data")
+    assert site.is_open()
+    for key in list(site.bucket.objects):
+        site.bucket.remove(key)
+    await site.cluster.mkdir("/data", mode=0o700)
+    assert not site.is_open()
+
+
+async def test_forgetting_hides_no_other_change_in_its_batch(site: Site) -> None:
+    await site.forget(TOP, then=[PathPropertiesEntry(TOP, {MAX_AGE: "0"})])
+    assert not site.is_open()
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_a_new_file_waits_for_a_silent_worker(site: Site, fails_over: bool) -> None:
+    """That worker would give its object to all users. The next leader does not know which trees are open."""
+    cluster, site.holder.is_cut_off = site.cluster, True
+    if fails_over:
+        cluster.journal.lose()
+        cluster.journal.lead()
+        await until(lambda: cluster.master.is_serving)
+    creation = asyncio.ensure_future(cluster.create(f"{TOP}/new"))
+    await asyncio.wait_for(cluster.master.recalls.has_waited.wait(), 30)
+    await cluster.mkdir("/elsewhere")
+    await settle()
+    assert site.is_open() and not creation.done()
+    cluster.clock.ms += 3000
+    await creation
+    assert not site.is_open()
+
+
+async def test_the_next_leader_refuses_a_report(site: Site) -> None:
+    """It does not know what its predecessor has deleted since the request."""
+    cluster, report = site.cluster, site.fetch("a")
+    await cluster.delete(report.path)
+    cluster.journal.lose()
+    cluster.journal.lead()
+    await until(lambda: cluster.master.is_serving)
+    assert not (await site.adopt(report)).blockId
+
+
+async def test_workers_report_the_files_of_a_listed_folder_in_any_order(site: Site) -> None:
+    """The first report counted the folder as new, so all earlier fetches in it were dropped."""
+    await site.list_names(TOP)
+    earlier, later = site.fetch("clip/1"), site.fetch("clip/2")
+    assert (await site.adopt(later)).isWanted and (await site.adopt(earlier)).isWanted
+
+
+async def test_a_file_in_a_folder_that_a_listing_lacks_ends_that_listing(site: Site) -> None:
+    await site.list_names(TOP)
+    for key in ("b", "done/_SUCCESS"):
+        site.bucket.store(f"data/set/{key}")
+    await site.adopt(site.fetch("done/_SUCCESS"))
+    assert len(await site.cluster.names(TOP)) == 4
+
+
+async def test_a_known_file_gets_the_attributes_that_came_with_its_content(site: Site) -> None:
+    """Each first read at the S3 endpoint cost a call, and a HEAD of the leader."""
+    await site.cluster.names(TOP)
+    adoption = await site.adopt(site.fetch("a", Attributes({"content-type": "image/png"})))
+    assert adoption.isWanted and not adoption.status.lacksAttributes and site.is_open()
+    assert (await site.cluster.status(f"{TOP}/a")).xattr[CONTENT_TYPE] == b"image/png"
+
+
+async def test_attributes_are_as_old_as_their_request(site: Site) -> None:
+    """A change in the second of the upload leaves the object's time as it is, and would never be seen."""
+    objects, key, clock = site.bucket.objects, "data/set/a", site.cluster.clock
+    objects[key] = replace(objects[key], last_modified_ms=clock.ms)
+    report = site.fetch("a", Attributes())
+    clock.ms += 20_000
+    assert (await site.adopt(report)).isWanted
+    clock.ms += 60_000
+    await site.cluster.status(report.path)
+    assert (await site.adopt(site.fetch("a"))).status.lacksAttributes
