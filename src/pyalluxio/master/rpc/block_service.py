@@ -329,8 +329,8 @@ class BlockMasterWorkerService:
 
     async def block_heartbeat(self, request: pb.BlockHeartbeatPRequest, call: Call) -> pb.BlockHeartbeatPResponse:
         report = Heartbeat(
-            used_bytes=dict(request.usedBytesOnTiers),
-            capacity_bytes=dict(request.options.capacityBytesOnTiers),
+            used_bytes=_copied(request.usedBytesOnTiers),
+            capacity_bytes=_copied(request.options.capacityBytesOnTiers),
             lost_storage=_paths(request.lostStorage),
             numbering=_numbering(request),
             leaving=request.leaving,
@@ -338,8 +338,12 @@ class BlockMasterWorkerService:
             directories=[_directory(each) for each in request.directories],
             partial=_partial_blocks(request),
         )
-        parts = _parts(request.removedBlockIds, _block_lists(request.addedBlocks))
-        command = await self._take_report(request.workerId, report, parts)
+        if request.removedBlockIds or request.addedBlocks or request.workerId in self._turns:
+            parts = _parts(request.removedBlockIds, _block_lists(request.addedBlocks))
+            command = await self._take_report(request.workerId, report, parts)
+        else:  # most reports
+            now_ms, leads = self._blocks.clock.now_ms(), self._blocks.leads()
+            command = self._blocks.registry.heartbeat(request.workerId, report, now_ms, leads=leads)
         leads = self._blocks.leads()
         answer = Command(commandType=_COMMAND_TYPES[command.kind], data=command.block_ids)
         response = pb.BlockHeartbeatPResponse(command=answer)
@@ -383,8 +387,6 @@ class BlockMasterWorkerService:
 
     def _with_changes(self, report: Heartbeat, changes: _Changes) -> Heartbeat:
         removed, added = changes
-        if not (removed or added):
-            return report
         added_ids = [block_id for _, _, block_ids in added for block_id in block_ids]
         block_records.check_ids(added_ids)
         unknown = self._blocks.metadata.unknown_blocks(added_ids)
@@ -583,6 +585,8 @@ def _block_lists(entries: Iterable[pb.LocationBlockIdListEntry]) -> list[tuple[s
 
 def _partial_blocks(request: Any) -> list[tuple[int, str, int]]:
     """Return [(block id, tier alias, bytes)] of a heartbeat or a registration."""
+    if not request.partialBlockIds:
+        return []
     block_records.check_ids(request.partialBlockIds)
     return list(zip(request.partialBlockIds, request.partialTiers, request.partialBytes, strict=False))
 
@@ -624,18 +628,23 @@ def _numbering(request: pb.BlockHeartbeatPRequest) -> Numbering | None:
 def _gained(reports: ReportOrder, metrics: Iterable[Any]) -> list[Any]:
     """Return the counters of a report without the part that was already counted."""
     reported = {
-        (metric.instance, metric.source, metric.name, *sorted(metric.tags.items())): metric
+        (metric.instance, metric.source, metric.name, *sorted(_copied(metric.tags).items())): metric
         for metric in metrics
         if metric.metricType == MetricType.COUNTER
     }
     gained = []
     for key, gain in reports.gained({key: metric.value for key, metric in reported.items()}).items():
-        metric = Metric()
-        metric.CopyFrom(reported[key])
-        metric.value = gain
+        if gain != (metric := reported[key]).value:
+            metric = Metric.FromString(metric.SerializeToString())
+            metric.value = gain
         gained.append(metric)
     return gained
 
 
+def _copied(field: Any) -> dict[str, Any]:
+    """Return a map of a message. Its own `keys` and `items` are written in Python, and take several times as long."""
+    return {key: field[key] for key in field} if field else {}
+
+
 def _paths(lost_storage: Any) -> dict[str, list[str]]:
-    return {tier: list(paths.storage) for tier, paths in lost_storage.items()}
+    return {tier: list(paths.storage) for tier, paths in _copied(lost_storage).items()}
