@@ -28,10 +28,21 @@ DELAY_S, CONNECTION_BYTES_PER_S, STEP_BYTES, PAGE_KEYS = 0.03, 50e6, 256 << 10, 
 QUIET_S, SETTLING_STEPS_MAX = 0.5, 600
 PATTERN_BYTES = 4 << 20
 CHANGED_IN_LISTINGS, CHANGED_IN_HEADERS = "2026-01-01T00:00:00.000Z", "Thu, 01 Jan 2026 00:00:00 GMT"
+COMPUTED_TOP, FOLDER_KEYS = "imagenet/train", 1000
 AFTER_ALL = "\U0010ffff"
 
 Fields = dict[str, str]
 Reply = tuple[int, Fields, bytes | memoryview]
+
+
+def computed_key(number: int) -> str:
+    """Return a key like those of ImageNet; they sort as their numbers do."""
+    folder = f"n{number // FOLDER_KEYS:08}"
+    return f"{COMPUTED_TOP}/{folder}/{folder}_{number % FOLDER_KEYS:04}.JPEG"
+
+
+def computed_tag(key: str) -> str:
+    return hashlib.md5(key.encode()).hexdigest()
 
 
 class Bucket:
@@ -44,6 +55,10 @@ class Bucket:
     def generate(self, keys: Sequence[str], size_bytes: int) -> None:
         """Create or replace objects. They are views of one random pattern, so they may exceed the memory."""
         self._ask(("generate", keys, size_bytes))
+
+    def compute(self, count: int, size_bytes: int) -> None:
+        """Replace all objects by read-only ones of zeros with a `computed_key`, which take no memory."""
+        self._ask(("compute", count, size_bytes))
 
     def set_delays(self, object_s: float, listing_s: float) -> None:
         self._ask(("set_delays", object_s, listing_s))
@@ -93,6 +108,32 @@ class _Object(NamedTuple):
     metadata: Fields
 
 
+class _ComputedKeys(Sequence[str]):
+    def __init__(self, count: int) -> None:
+        self._numbers = range(count)
+
+    def __len__(self) -> int:
+        return len(self._numbers)
+
+    def __getitem__(self, index: Any) -> Any:
+        return computed_key(self._numbers[index])
+
+
+class _ComputedObjects:
+    """As much of a dictionary as reads and listings need."""
+
+    def __init__(self, count: int, size_bytes: int) -> None:
+        self._count, self._content = count, bytes(size_bytes)
+
+    def __contains__(self, key: str) -> bool:
+        digits = re.search(r"(\d+)_(\d+)\.", key)
+        number = int(digits[1]) * FOLDER_KEYS + int(digits[2]) if digits else self._count
+        return number < self._count and computed_key(number) == key
+
+    def __getitem__(self, key: str) -> _Object:
+        return _Object(self._content, f'"{computed_tag(key)}"', {})
+
+
 class _Refusal(Exception):
     """Has the status and the code of an S3 error."""
 
@@ -113,6 +154,9 @@ class _Service:
         for key, number in zip(keys, self._numbers, strict=False):
             self._objects[key] = _Object(pattern[number % PATTERN_BYTES :][:size_bytes], f'"{number:032x}"', {})
         self._keys = sorted(self._objects)
+
+    def compute(self, count: int, size_bytes: int) -> None:
+        self._keys, self._objects = _ComputedKeys(count), _ComputedObjects(count, size_bytes)
 
     def set_delays(self, object_s: float, listing_s: float) -> None:
         self._object_s, self._listing_s = object_s, listing_s

@@ -27,16 +27,16 @@ class Cost(NamedTuple):
 
 def cost_of(work: Callable[[], object], pids: Pids | None = None) -> Cost:
     roles = {each: role for role, mains in (pids or {}).items() for pid in mains for each in (pid, *serving_for(pid))}
-    before_s = {pid: _cpu_s(pid) for pid in roles}
+    before_s = {pid: cpu_s_of(pid) for pid in roles}
     own_s, began_s = time.process_time(), time.perf_counter()
     result = work()
     wall_s, cpu_s = time.perf_counter() - began_s, Counter(client=time.process_time() - own_s)
     for pid, role in roles.items():
-        cpu_s[role] += _cpu_s(pid) - before_s[pid]
+        cpu_s[role] += cpu_s_of(pid) - before_s[pid]
     return Cost(wall_s, cpu_s, result)
 
 
-def _cpu_s(pid: int) -> float:
+def cpu_s_of(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)  # Linux's clock of that process, which is finer than the ticks in /proc
 
 

@@ -38,3 +38,32 @@ def test_a_load_is_counted_by_the_bucket_and_leaves_nothing_behind(tmp_path: Pat
     assert float(printed.partition(table)[2].split()[0]) >= 1  # more if a pause of the machine causes a hedged read
     assert "Not measured: rclone. It needs rclone" in printed
     assert not list(tmp_path.iterdir())
+
+
+def rows(printed: str) -> dict[str, list[float]]:
+    """Return the figures of all tables by the names of their rows."""
+    lines = (line.strip("| ").split(" | ") for line in printed.splitlines() if re.search(r"\| \d[^|]* \|$", line))
+    return {name: [float(cell.split()[0].replace(",", "")) for cell in cells] for name, *cells in lines}
+
+
+@pytest.mark.full
+def test_real_masters_accept_the_imitated_workers_and_clients(tmp_path: Path) -> None:
+    """After a change of the protocol, the imitation might measure masters that ignore it."""
+    counts = rows(bench(tmp_path, "many-workers --scale 0.01 --load default"))
+    assert all(counts[name][0] > 0 for name in ("BlockHeartbeat", "GetWorkerInfoList", "reports with hits"))
+
+
+@pytest.mark.full
+def test_prepared_files_are_hits_after_a_restart_and_a_fail_over(tmp_path: Path) -> None:
+    """After a change of a format, the prepared folders might measure misses."""
+    counts = rows(bench(tmp_path, "many-files --scale 0.001 --load immutable"))
+    for step in ("the first hit after a start", "after a fail-over"):
+        *_, calls, requests = counts[f"{step}, 3,000 files"]
+        assert calls < 0.1 and requests == 0
+
+
+@pytest.mark.full
+def test_inodes_follow_the_cache_and_not_the_bucket(tmp_path: Path) -> None:
+    """The master's disk would fill up in front of a large bucket."""
+    _, _, inode_count, *_ = rows(bench(tmp_path, "long-run --scale 0.005"))["100,000 / 5,000"]
+    assert inode_count < 2500
