@@ -33,11 +33,13 @@ class Attributes(Struct, frozen=True):
     headers   `content-type` and those of `KEPT_HEADERS`
     metadata  by names in lower case, without the service's prefix
     tags      None: they were not requested, or the service has none
+    kms       for a new object in S3, the arguments that take the place of its mount's encryption
     """
 
     headers: Mapping[str, str] = field(default_factory=dict)
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] | None = None
+    kms: Mapping[str, str | bool] | None = None
 
 
 NO_ATTRIBUTES = Attributes()

@@ -9,23 +9,28 @@ import zlib
 
 import google_crc32c
 
-from pyalluxio.ufs.interface import Condition, Ufs, UfsWriter
+from pyalluxio.ufs.interface import Condition, Ufs, UfsReader, UfsWriter
 
 READ_BYTES = 1 << 20
 
 
 class Digest(UfsWriter):
-    """CRC32C and Adler-32 of the bytes that are written to it; it passes them on to `writer`, if there is one."""
+    """CRC32C and Adler-32 of the bytes that are written to it; it passes them on to `writer`, if there is one.
 
-    def __init__(self, writer: UfsWriter | None = None) -> None:
+    start  the position of the first of them in a file whose earlier bytes the storage has copied
+    """
+
+    def __init__(self, writer: UfsWriter | None = None, *, start: int = 0) -> None:
         self._writer = writer
+        self.start = self.end = start
         self._crc, self._adler = 0, 1
 
     def __str__(self) -> str:
-        return f"{self._crc:08x}{self._adler:08x}"
+        return f"{self._crc:08x}{self._adler:08x}" + (f"@{self.start}" if self.start else "")
 
     async def write(self, data: bytes | memoryview) -> None:
         self._crc, self._adler = google_crc32c.extend(self._crc, data), zlib.adler32(data, self._adler)
+        self.end += len(data)
         if self._writer is not None:
             await self._writer.write(data)
 
@@ -36,10 +41,20 @@ class Digest(UfsWriter):
         """Do nothing."""
 
 
-async def digest_of(ufs: Ufs, path: str) -> tuple[str, str | None]:
+def start_of(digest: str) -> int:
+    """Return the position from which a digest describes its file."""
+    return int(digest.partition("@")[2] or 0)
+
+
+async def digest_of(ufs: Ufs, path: str, start: int = 0) -> tuple[str, str | None]:
     """Read a stored file; return its digest, and the content hash of the version that was read."""
-    digest = Digest()
-    async with await ufs.open_reader(path) as reader:
+    return await digest_from(await ufs.open_reader(path, start), start)
+
+
+async def digest_from(reader: UfsReader, start: int) -> tuple[str, str | None]:
+    """Like `digest_of`, for a reader at `start`, which it closes."""
+    digest = Digest(start=start)
+    async with reader:
         while data := await reader.read(READ_BYTES):
             await digest.write(data)
         return str(digest), reader.content_hash

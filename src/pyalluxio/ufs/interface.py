@@ -122,6 +122,7 @@ class CreateOptions(Struct, frozen=True):
     length_bytes     of the whole file, if known: buckets can then store larger files
     is_provisional   it is renamed before anything relies on it, so only its content has to survive a power cut
     xattr            extended attributes: a bucket stores those of `attributes.OF_OBJECT` with the object
+    extended_hash    appends have made it of the file at its path, which had this hash; "": an unknown one
     """
 
     owner: str = ""
@@ -132,6 +133,7 @@ class CreateOptions(Struct, frozen=True):
     length_bytes: int | None = None
     is_provisional: bool = False
     xattr: Mapping[str, bytes] = field(default_factory=dict)
+    extended_hash: str | None = None
 
 
 class MkdirOptions(Struct, frozen=True):
@@ -205,6 +207,9 @@ class UfsWriter(ABC):
 
     def use_parts(self, part_bytes: int) -> None:  # noqa: B027 - most stores have no parts
         """Upload in parts of this size if possible, even a single one: the hash depends on them. Call it first."""
+
+    async def keep_encryption(self, content_hash: str) -> None:  # noqa: B027 - in most stores it is the same for all
+        """Encrypt it like the file that it replaces, which probably has this hash. Call it first."""
 
     async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
         """Begin with the content of the file that this one is to replace, without a transfer. Call it first.

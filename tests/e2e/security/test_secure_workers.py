@@ -203,8 +203,12 @@ async def test_an_append_needs_both_permissions_and_shares_only_its_own_file(sit
         hers = await alice.append(path, content, write_type="CACHE_THROUGH")
         for mode in (0o644, 0o622):
             await alice.set_attribute(path, mode=mode)
-            with pytest.raises(PermissionDenied):
-                await bob.append(path, OWN)
+            for data in (OWN, b""):  # the latter is how a file is opened
+                with pytest.raises(PermissionDenied):
+                    await bob.append(path, data)
+        await alice.set_attribute(path, mode=0o444)
+        with pytest.raises(PermissionDenied):
+            await alice.append(path, OWN)
         his_new, _ = await begun(bob, "bob", "MUST_CACHE")
         request = links.ExtendBlocksRequest(
             fileId=his_new.fileId, sourceFileId=hers.file_id, sourceLength=hers.length, blockBytes=hers.length

@@ -6,16 +6,18 @@ import os
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from pyalluxio.errors import AlreadyExists, FailedPrecondition, FileIncomplete
+from pyalluxio.errors import AlluxioError, AlreadyExists, FailedPrecondition, FileIncomplete
 from tests.support.e2e import cluster, mounted, proxy
 from tests.support.e2e.bucket_front import Front
-from tests.support.storage.odd_service import Answer, Request, odd_service
+from tests.support.storage.odd_service import Answer, Request, odd_service, s3_error
 from tests.support.storage.s3_server import s3_server
 from tests.support.waiting import wait_until
 
@@ -409,3 +411,55 @@ def test_the_bucket_copies_the_old_part_of_a_long_log(front: Front) -> None:
     front.service.put(front.name, "log", theirs := os.urandom(len(content)))
     fs.append(path, b"more", write_type="CACHE_THROUGH")
     assert front.content("log") == fs.read_bytes(path) == theirs + b"more"
+
+
+@pytest.mark.parametrize("length", [10, 6 << 20])
+def test_appends_keep_the_attributes_and_the_kms_key_of_an_object(front: Front, length: int) -> None:
+    """Its old bytes became readable without that key, and lost the tags by which policies decide."""
+    fs, bucket, place = front.fs, front.service.client, {"Bucket": front.name, "Key": "log"}
+    path, kms = f"/{front.name}/log", {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "payroll"}
+    kept = {"ContentType": "text/csv", "Metadata": {"team": "a"}, **kms}
+    bucket.put_object(**place, **kept, Body=bytes(length), Tagging="secret=yes")
+    fs.list_status(f"/{front.name}", sync_interval_ms=0)
+    for write_types in (["ASYNC_THROUGH"], ["ASYNC_THROUGH", "THROUGH"], ["CACHE_THROUGH"]):
+        for write_type in write_types:
+            done = fs.append(path, b"more", write_type=write_type)
+        fs.persist(path, wait_s=60)
+        found = bucket.head_object(**place)
+        assert ({name: found.get(name) for name in kept}, found["ContentLength"]) == (kept, done.length)
+        assert bucket.get_object_tagging(**place)["TagSet"] == [{"Key": "secret", "Value": "yes"}]
+    front.requests()
+    fs.append(path, b"more", write_type="CACHE_THROUGH")
+    assert length > 10 or front.requests() == ["PUT log"]
+
+
+@pytest.mark.parametrize("then", [s3_error(412, "PreconditionFailed"), s3_error(400, "RequestExpired")])
+def test_an_append_with_a_lost_reply_is_recognized_without_its_etag(front: Front, then: Answer) -> None:
+    """Under KMS, its object counted as another program's, and got the same bytes again."""
+    fs, path, content = front.fs, f"/{front.name}/log", os.urandom(6 << 20)
+
+    def is_of_upload(method: str, request: Request) -> bool:
+        return (request.method, request.path) == (method, path) and "uploadId" in request.query
+
+    def hide_etag(request: Request, answer: Answer) -> Answer:
+        headers = {name.lower(): value for name, value in answer.headers.items()}
+        return replace(answer, headers=headers | {"etag": f"opaque{headers['etag']}"}) if request.body else answer
+
+    def complete(request: Request) -> Answer:
+        return front.recorder.forwarded(replace(request, body=request.body.replace(b"opaque", b"")))
+
+    def lose_reply(request: Request) -> Answer:
+        assert complete(request).status == 200
+        return s3_error(500, "InternalError")
+
+    fs.append(path, content, write_type="THROUGH")
+    front.recorder.change(partial(is_of_upload, "PUT"), hide_etag)
+    front.recorder.serve(partial(is_of_upload, "POST"), lose_reply, times=1)
+    front.recorder.answer(partial(is_of_upload, "POST"), then, times=1)
+    front.recorder.serve(partial(is_of_upload, "POST"), complete)
+    with fs.open(path, "ab", write_type="THROUGH") as log:
+        log.write(b"more")
+        with suppress(AlluxioError):  # `close` tries again
+            log.flush()
+    assert front.content("log")[len(content) :] == b"more"
+    assert fs.get_status(path).length == len(content) + 4

@@ -351,3 +351,40 @@ def test_a_stored_append_on_which_another_has_built_is_not_repeated(monkeypatch:
         assert cluster.bucket.content(KEY) == b"first stored cached"
 
     Growing(script).run()
+
+
+def test_unstored_bytes_get_and_keep_their_durable_replicas() -> None:
+    """Only one file a minute got its second replica, and another writer's append took it from the old bytes."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        for path in (LOG, f"{LOG}-2"):
+            await fs.write_bytes(path, b"stored", write_type="CACHE_THROUGH")
+            for durable in (2, None):
+                await fs.append(path, b"more", write_type="ASYNC_THROUGH", replication_durable=durable)
+                assert len((await fs.get_status(path)).blocks[0].locations) == 2
+
+    Growing(script, worker_count=2).run()
+
+
+def test_odd_arguments_change_nothing() -> None:
+    """A misspelt write type was ignored if the file existed, and a position behind the end made a negative length."""
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        first, source = await fs.append(LOG, b"first"), io.BytesIO(b"abc")
+        with pytest.raises(TypeError, match="writetype"):
+            await fs.append(LOG, b"more", writetype="THROUGH")
+        source.seek(5)
+        assert await fs.append(LOG, source) == first
+
+    Growing(script).run()
+
+
+def test_a_log_that_outgrows_its_quota_is_written_through() -> None:
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        await fs.quotas.set(user="alluxio", cached=1_000_000)
+        await asyncio.sleep(5)
+        for _ in range(8):
+            await cluster.grow(fs, 150_000)
+        assert cluster.bucket.content(KEY) == cluster.content
+
+    Growing(script).run()

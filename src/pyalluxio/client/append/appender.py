@@ -8,10 +8,11 @@ has the append's mark, the append is done, and otherwise it is repeated.
 from __future__ import annotations
 
 import asyncio
+import inspect
 import logging
 import secrets
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyalluxio.client import options as request_options
@@ -33,6 +34,7 @@ from pyalluxio.errors import (
     NotFound,
 )
 from pyalluxio.retry import now_s
+from pyalluxio.ufs.attributes import AS_OF, TAGS
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
@@ -43,7 +45,10 @@ log = logging.getLogger(__name__)
 
 # A file that lacks a replica is copied as a whole to get it back. That may fail for minutes while a worker is dead.
 REPAIR_PAUSE_S = 60.0
-_NOT_FOR_APPENDS = ("overwrite", "length_bytes")
+REPAIRS_MAX = 1000  # of files that are remembered
+# A file that is not stored yet keeps up to so many replicas, since its writer may have asked for them.
+KEPT_REPLICAS_MAX = 3
+_NOT_FOR_APPENDS = {"path", "overwrite", "length_bytes", "internal"}
 
 
 class Appended(NamedTuple):
@@ -77,7 +82,9 @@ class Appender:
         self._fs = fs
         self._last_mark = Mark(secrets.randbits(marks.NUMBER_BITS), 0)
         self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by path, with the number of calls that need it
-        self._repairs_after_s = 0.0
+        self._repairs_after_s: dict[int, float] = {}  # by origin
+        self._options = inspect.signature(fs.create_file).parameters.keys() - _NOT_FOR_APPENDS
+        self._permitted: object = None  # the file that was opened last, with its permissions
 
     async def append(
         self, target: Target, data: Any, mark: tuple[int, int] | None, options: dict[str, Any]
@@ -85,7 +92,7 @@ class Appender:
         """See `AsyncFileSystem.append`."""
         if mark is not None and not all(0 <= number < 1 << marks.NUMBER_BITS for number in mark):
             raise InvalidArgument(f"Invalid mark {mark}: both numbers must be between 0 and 2**63 - 1.")
-        for name in options.keys() & _NOT_FOR_APPENDS:
+        for name in options.keys() - self._options:
             raise TypeError(f"append() got an unexpected keyword argument {name!r}")
         new = NewBytes(data)
         async with self._in_order(target.path):
@@ -111,6 +118,8 @@ class Appender:
                 return Appended(old.file_id, old.origin_id, old.length)
             failures.require_certainty(old)
             target.check(old)
+            if old is not None and mark.writer_id == self._last_mark.writer_id:
+                await self._check_opening(old, new)
             if old is None:
                 try:
                     return await self._create(target.path, new, mark, options)
@@ -120,6 +129,7 @@ class Appender:
             elif not new.length:
                 return Appended(old.file_id, old.origin_id, old.length)
             else:
+                old = await self._with_attributes(old)
                 extension = Extension(self._fs, old, new, *await self._plan(old, new, options, failures))
                 try:
                     return Appended(await extension.run(mark), old.origin_id, old.length + new.length)
@@ -127,6 +137,28 @@ class Appender:
                     log.debug("An append to %s has failed, and may be repeated: %s", target.path, error)
                     if not await failures.may_repeat_after(extension, error):
                         raise
+
+    async def _check_opening(self, old: FileInfo, new: NewBytes) -> None:
+        """Raise PermissionDenied for a caller that does not have the file open, where the master would not.
+
+        That never hears of an empty append, and lets the owner of a read-only file go on with it.
+        """
+        permissions = old.origin_id, old.owner, old.group, old.mode
+        if not old.mode & 0o200 or (not new.length and permissions != self._permitted):
+            await self._fs.check_access(old.path, "rw-")
+            self._permitted = permissions
+
+    async def _with_attributes(self, old: FileInfo) -> FileInfo:
+        """Add the content type, user metadata and tags of an object to its status, before its first append."""
+        if not old.is_persisted or old.origin_id != old.stable_id:
+            return old
+        with suppress(NotFound):  # the attempt finds that out
+            found = await self._fs.get_object_status(old.path)
+            if found.xattr.get(AS_OF, b"").isdigit() and TAGS not in found.xattr:  # not every service announces them
+                found = await self._fs.get_object_status(old.path, with_tags=True)
+            if found.file_id == old.file_id:
+                return found
+        return old
 
     def _has_taken_place(self, status: FileInfo, mark: Mark) -> bool:
         if mark.writer_id != self._last_mark.writer_id:
@@ -192,11 +224,23 @@ class Appender:
         holders = [each for each in _holders(old) if each not in failed]
         if not serving.issuperset(holders):  # a worker has joined, or is being decommissioned
             serving = {each.address for each in await context.workers(fresh=True)}
-        holders = [each for each in holders if each in serving][:replicas]
+        holders = [each for each in holders if each in serving]
+        if kind == "ASYNC_THROUGH" and old.persistence_state == "TO_BE_PERSISTED":
+            replicas = max(replicas, min(len(holders), KEPT_REPLICAS_MAX))
+        del holders[replicas:]
         policy = SameWorkers(options.get("policy") or settings.write_policy, holders)
-        if 0 < len(holders) < min(replicas, len(serving.difference(failed))) and now_s() >= self._repairs_after_s:
-            self._repairs_after_s, holders = now_s() + REPAIR_PAUSE_S, []
+        if 0 < len(holders) < min(replicas, len(serving.difference(failed))) and self._may_repair(old):
+            holders = []
         return WriteOptions(kind, replicas, wait_ms, policy), holders
+
+    def _may_repair(self, file: FileInfo) -> bool:
+        """Return whether a file that lacks a replica may be copied now, and begin its pause if so."""
+        if now_s() < self._repairs_after_s.get(file.origin_id, 0.0):
+            return False
+        if len(self._repairs_after_s) >= REPAIRS_MAX:
+            self._repairs_after_s.clear()
+        self._repairs_after_s[file.origin_id] = now_s() + REPAIR_PAUSE_S
+        return True
 
 
 def _holders(file: FileInfo) -> list[WorkerAddress]:

@@ -53,7 +53,7 @@ class NewBytes:
         self._file = data if hasattr(data, "readinto") else None
         self._view = memoryview(data if self._file is None else b"").cast("B")
         self._start = 0 if self._file is None else data.tell()
-        self.length: int = len(self._view) if self._file is None else data.seek(0, io.SEEK_END) - self._start
+        self.length: int = len(self._view) if self._file is None else max(0, data.seek(0, io.SEEK_END) - self._start)
 
     async def read(self, offset: int, count: int) -> memoryview:
         if self._file is None:

@@ -114,6 +114,13 @@ def stored_part(inode: Inode) -> StoredPart | None:
     return part if is_current else None
 
 
+def extended_object(inode: Inode) -> StoredPart | None:
+    """Like `stored_part`, but any object that a grown file is to replace counts, if only with a length of 0."""
+    content_hash = older_version.hash_in(older_version.fingerprint_of(inode))
+    has_grown = appends.origin_of(inode.xattr, inode.id) is not None
+    return stored_part(inode) or (StoredPart(0, content_hash) if has_grown and content_hash else None)
+
+
 def record_stored_part(context: OpContext, inode: Inode, length_bytes: int, fingerprint: str) -> None:
     """Record that a version was persisted which a waiting file has outgrown meanwhile."""
     older_version.replace(context, inode, fingerprint)

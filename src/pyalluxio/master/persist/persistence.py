@@ -28,7 +28,7 @@ from pyalluxio.errors import AlluxioError, FileDoesNotExist, NotLeader, ReadOnly
 from pyalluxio.journal.entries import TO_BE_PERSISTED, PublicationEntry
 from pyalluxio.master.commit.pipeline import LOCK_TIMEOUT_S
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import conflicts, older_version, persist_done, write_through
+from pyalluxio.master.ops import append, conflicts, older_version, persist_done, write_through
 from pyalluxio.master.ops.changes import Operation, Planned
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus
@@ -129,6 +129,7 @@ class OwnTask(Struct, frozen=True):
     blocks: tuple[tuple[int, int], ...]
     ufs_path: str = ""
     xattr: Mapping[str, bytes] = field(default_factory=dict)  # those that go into a bucket
+    extended_hash: str | None = None  # as in `CreateOptions`
 
 
 class Write(Protocol):
@@ -497,7 +498,8 @@ class Persistence:
     def _task_of(self, context: ReadContext, inode: Inode) -> OwnTask:
         mount_id, temp_path, ufs_path = self._places_of(context, inode)
         xattr = attributes.of_object(inode.xattr)
-        return OwnTask(inode.id, mount_id, temp_path, block_lengths(inode), ufs_path, xattr)
+        extended_hash = None if (stored := append.extended_object(inode)) is None else stored.content_hash
+        return OwnTask(inode.id, mount_id, temp_path, block_lengths(inode), ufs_path, xattr, extended_hash)
 
     async def _publish_all(self, file_ids: Collection[int]) -> None:
         """Publish the files that a worker has written, several at a time: they share their commits."""
@@ -637,7 +639,8 @@ class Persistence:
     async def _store_directly(self, task: OwnTask) -> None:
         length_bytes = sum(length_bytes for _, length_bytes in task.blocks)
         ufs = self._master.under_storages.of_mount(task.mount_id)
-        writer = await ufs.create(task.ufs_path, CreateOptions(length_bytes=length_bytes, xattr=task.xattr))
+        options = CreateOptions(length_bytes=length_bytes, xattr=task.xattr, extended_hash=task.extended_hash)
+        writer = await ufs.create(task.ufs_path, options)
         try:
             await self._write(task, digest := Digest(writer))
             step = Step(isPersisted=True, fileId=task.file_id, ufsPath=task.ufs_path, length=length_bytes)

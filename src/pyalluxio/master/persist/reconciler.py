@@ -31,7 +31,7 @@ from pyalluxio.master.state.inode_tree import inode_at, lookup
 from pyalluxio.master.state.tx import PUBLICATIONS
 from pyalluxio.retry import now_s
 from pyalluxio.ufs import Ufs
-from pyalluxio.ufs.digest import digest_of
+from pyalluxio.ufs.digest import digest_of, start_of
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 
@@ -81,7 +81,7 @@ class Reconciler:
         self._needs_overflowed = needs_overflowed
         self._block_size_bytes = block_size_bytes
         # By path: of the object that was last seen there, and by their ids of waiting files that have announced none.
-        self._digests: dict[str, dict[Content | int, asyncio.Future[str]]] = {}
+        self._digests: dict[str, dict[tuple[Content, int] | int, asyncio.Future[str]]] = {}
         self._reading = asyncio.Semaphore(COMPARISONS_MAX)
         master.published.reconciler = self
 
@@ -380,17 +380,19 @@ class Reconciler:
                 Found.OWN if entry.kind == Kind.IN_PLACE and entry.may_overwrite and is_unpredictable else Found.OTHER
             )
 
+        start = start_of(entry.digest)
+
         async def read_object() -> str:
-            digest, content_hash = await digest_of(*self._place_of(publication))
+            digest, content_hash = await digest_of(*self._place_of(publication), start)
             return digest if content_hash == there.content_hash else ""
 
-        if any(isinstance(key, Content) and key != there for key in self._digests.get(entry.path, ())):
+        if any(isinstance(key, tuple) and key[0] != there for key in self._digests.get(entry.path, ())):
             self._forget_digests(entry.path)
         read_file = partial(self._waiting.digest_of, entry.file_id)
         own = entry.digest or await self._digest(entry.path, entry.file_id, read_file)
-        return Found.OWN if own and own == await self._digest(entry.path, there, read_object) else Found.OTHER
+        return Found.OWN if own and own == await self._digest(entry.path, (there, start), read_object) else Found.OTHER
 
-    async def _digest(self, path: str, key: Content | int, read: Callable[[], Awaitable[str]]) -> str:
+    async def _digest(self, path: str, key: tuple[Content, int] | int, read: Callable[[], Awaitable[str]]) -> str:
         """Return a digest, which is read once for all attempts at a path. Raises StorageFailed while that goes on."""
 
         async def read_in_turn() -> str:

@@ -347,7 +347,10 @@ class ObjectUfs(Ufs):
         key = _writable(path)
         if not options.create_parents:
             await self._check_parent(key, path)
-        return await self._objects.create(key, options.length_bytes, attributes.of_xattr(options.xattr))
+        writer = await self._objects.create(key, options.length_bytes, attributes.of_xattr(options.xattr))
+        if options.extended_hash is not None:
+            await writer.keep_encryption(options.extended_hash)
+        return writer
 
     async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
         described = await self._objects.describe(key_of(path), with_tags=with_tags)

@@ -8,10 +8,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-from pyalluxio.errors import AlluxioError
+from pyalluxio.errors import AlluxioError, UfsFileDoesNotExist
 
 log = logging.getLogger(__name__)
 
@@ -20,12 +21,40 @@ VALID_S = 600.0
 REPEATED_AFTER_S = 30.0
 ALIKE_COUNT = 100
 CHECKED_EVERY_S = 0.1
+GROWING_MAX = 4096
+_OF_KMS = ("ServerSideEncryption", "SSEKMSKeyId", "BucketKeyEnabled")
 _KMS = "aws:kms"  # also the beginning of `aws:kms:dsse`
 
 
 def has_opaque_etag(reply: Mapping[str, Any]) -> bool:
     """Return whether botocore's reply for an object shows an encryption under which the ETag is not the MD5."""
     return str(reply.get("ServerSideEncryption", "")).startswith(_KMS) or "SSECustomerAlgorithm" in reply
+
+
+class KeptKeys:
+    """The KMS keys of objects that grow by appends. A key decides who can read the old bytes, so it has to stay.
+
+    It remembers those of the versions that this process has stored, so that an append needs no HEAD.
+    """
+
+    def __init__(self, head: Callable[[str], Awaitable[Any]]) -> None:
+        self._head = head
+        self._stored: OrderedDict[tuple[str, str], Mapping[str, str | bool]] = OrderedDict()
+
+    async def of(self, key: str, content_hash: str) -> Mapping[str, str | bool]:
+        """Return the arguments that encrypt the next version of an object with its KMS key; empty if it has none."""
+        if (known := self._stored.pop((key, content_hash), None)) is not None:
+            return known
+        try:
+            reply = await self._head(key)
+        except UfsFileDoesNotExist:
+            return {}
+        return {name: reply[name] for name in _OF_KMS if reply.get(name)} if has_opaque_etag(reply) else {}
+
+    def note(self, key: str, content_hash: str, arguments: Mapping[str, str | bool]) -> None:
+        self._stored[key, content_hash] = arguments
+        if len(self._stored) > GROWING_MAX:
+            self._stored.popitem(last=False)
 
 
 class LookedUpEtags:

@@ -20,16 +20,19 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 import google_crc32c
+from msgspec.structs import replace
 
 from pyalluxio.errors import AlluxioError, AlreadyExists, InvalidArgument, UfsError
 from pyalluxio.retry import Retry, RetryPolicy
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
+from pyalluxio.ufs.digest import Digest
 from pyalluxio.ufs.interface import Condition, UfsWriter
 from pyalluxio.ufs.objects.in_parallel import in_parallel
 from pyalluxio.ufs.objects.object_errors import NotOffered
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.obstore_objects import PARTS_AT_ONCE
 from pyalluxio.ufs.objects.upload_buffer import SpareParts, UploadBuffer
+from pyalluxio.ufs.s3.encryption import KeptKeys
 
 log = logging.getLogger(__name__)
 
@@ -180,6 +183,8 @@ def crc_in_base64(crc: int) -> str:
 class S3Requests(Protocol):
     """The requests to one bucket that uploads and copies consist of; `s3.py` sends them."""
 
+    kept_keys: KeptKeys
+
     def place_of(self, key: str) -> dict[str, str]: ...
     async def ask(self, operation: str, key: str, **arguments: Any) -> Any: ...
     async def head(self, key: str) -> Stored | None: ...
@@ -196,6 +201,7 @@ class S3Requests(Protocol):
         tags: Sequence[str],
         condition: Condition | None = None,
         sums: PartSums | None = None,
+        appended: Digest | None = None,
     ) -> str | None: ...
     async def copy_whole(
         self, source: Stored, target: str, condition: Condition | None, **arguments: Any
@@ -234,10 +240,15 @@ class S3Writer(UfsWriter):
         self._length_bytes = 0
         self._needs_parts = False
         self._sums: PartSums | None = PartSums()  # None once the service turns out not to store them
+        self._appended: Digest | None = None  # of the written bytes, if the object extends another
 
     def use_parts(self, part_bytes: int) -> None:
         if part_bytes <= CHOSEN_PART_BYTES_MAX:
             self._cut, self._needs_parts = Cut(max(part_bytes, PART_BYTES_MIN)), True
+
+    async def keep_encryption(self, content_hash: str) -> None:
+        self._attributes = replace(self._attributes, kms=await self._objects.kept_keys.of(self._key, content_hash))
+        self._appended = Digest()
 
     async def copy_start(self, length_bytes: int, content_hash: str, path: str) -> int:
         """Copy the object at this key. Its parts are equal, as some services require, so a few bytes may be left."""
@@ -265,7 +276,8 @@ class S3Writer(UfsWriter):
         for tag in tags:
             self._parts.append(asyncio.get_running_loop().create_future())
             self._parts[-1].set_result(tag)
-        return count * cut.first_bytes
+        self._appended = Digest(start=count * cut.first_bytes)
+        return self._appended.start
 
     @property
     def _is_whole(self) -> bool:
@@ -275,6 +287,8 @@ class S3Writer(UfsWriter):
     async def write(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
         self._length_bytes += len(view)
+        if self._appended is not None:
+            await self._appended.write(view)
         if self._length_bytes > SPARE_BYTES_MAX:
             self._spare.discard()
         while view:
@@ -337,6 +351,12 @@ class S3Writer(UfsWriter):
         return await self._buffer.md5() if self._is_whole else hash_of_parts(await self._all_parts())
 
     async def close(self, *, condition: Condition | None = None) -> str | None:
+        content_hash = await self._store(condition)
+        if content_hash and self._attributes.kms is not None:
+            self._objects.kept_keys.note(self._key, content_hash, self._attributes.kms)
+        return content_hash
+
+    async def _store(self, condition: Condition | None) -> str | None:
         if self._is_whole:
             async with self._buffer.loaded() as data:
                 return await self._objects.put(self._key, data, condition=condition, attributes=self._attributes)
@@ -345,7 +365,7 @@ class S3Writer(UfsWriter):
             assert self._upload_id is not None, "the first part has begun it"
             try:
                 content_hash = await self._objects.complete_upload(
-                    self._key, self._upload_id, tags, condition, self._sums
+                    self._key, self._upload_id, tags, condition, self._sums, self._appended
                 )
                 break
             except UploadConflict:
@@ -361,6 +381,7 @@ class S3Writer(UfsWriter):
         log.info("%s is uploaded again, since another request has interfered with its completion.", self._key)
         await self.abort()
         self._parts, self._spare, self._sums, self._length_bytes = [], SpareParts(), PartSums(), 0
+        self._appended = self._appended and Digest()
         for number in sorted(parts):
             await self.write(parts.pop(number))
 

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from pyalluxio.errors import REFUSALS, AlluxioError, UfsAccessDenied, UfsError, UfsFileChanged, UfsFileDoesNotExist
 from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
+from pyalluxio.ufs.digest import Digest, digest_from
 from pyalluxio.ufs.interface import Condition, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects import hedged_requests
 from pyalluxio.ufs.objects.in_parallel import in_parallel
@@ -36,7 +37,7 @@ from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_repl
 from pyalluxio.ufs.s3.conditions import ConditionalWrites
 from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
 from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests, Reply
-from pyalluxio.ufs.s3.encryption import ListedEtags, LookedUpEtags, has_opaque_etag
+from pyalluxio.ufs.s3.encryption import KeptKeys, ListedEtags, LookedUpEtags, has_opaque_etag
 from pyalluxio.ufs.s3.folders import USUAL, folder_of, real_key, with_folders
 from pyalluxio.ufs.s3.handlers import AS_STORED
 from pyalluxio.ufs.s3.listing import PARSED
@@ -82,6 +83,7 @@ class S3Objects(ObstoreObjects):
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
+        self.kept_keys = KeptKeys(self.head_reply)
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
         self.encryption = dict(settings.encryption)
@@ -537,7 +539,7 @@ class S3Objects(ObstoreObjects):
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES
     ) -> str | None:
-        arguments = arguments_of(attributes, self.type_name) | self.encryption
+        arguments = arguments_of(attributes, self.type_name) | dict(attributes.kms or self.encryption)
         find_own = functools.partial(self.hash_if_equal, key, data)
         if condition is not None:
             await self._store()  # the conditions depend on the service
@@ -605,7 +607,7 @@ class S3Objects(ObstoreObjects):
         source  the object that it copies
         """
         arguments = arguments_of(attributes, self.type_name)
-        arguments.update(self.encryption if source is None else source.copy_arguments or ())
+        arguments.update((attributes.kms or self.encryption) if source is None else source.copy_arguments or ())
         begun = await self.ask("create_multipart_upload", key, Key=key, **arguments)
         return str(begun["UploadId"])
 
@@ -616,7 +618,7 @@ class S3Objects(ObstoreObjects):
         """
         if self._stores_crc32c is False:
             return None
-        arguments = arguments_of(attributes, self.type_name) | self.encryption
+        arguments = arguments_of(attributes, self.type_name) | dict(attributes.kms or self.encryption)
         try:
             begun = await self._ask("create_multipart_upload", Key=key, **arguments, **_WHOLE_CRC32C)
         except Exception as error:
@@ -638,13 +640,24 @@ class S3Objects(ObstoreObjects):
         tags: Sequence[str],
         condition: Condition | None = None,
         sums: PartSums | None = None,
+        appended: Digest | None = None,
     ) -> str | None:
-        """Create the object from the parts with these tags; return its content hash."""
+        """Create the object from the parts with these tags; return its content hash.
+
+        appended  of an object that extends another: it tells it after a lost reply, if the ETag cannot
+        """
 
         async def find_own() -> str | None:
             expected = hash_of_parts(tags)
             found = None if expected is None else await self.head(key)
-            return expected if found is not None and found.content_hash == expected else None
+            if found is not None and found.content_hash == expected:
+                return expected
+            if appended is None or (found := found or await self.head(key)) is None:
+                return None
+            if found.length_bytes != appended.end or not (reader := await self.open_reader(key, appended.start, None)):
+                return None
+            digest, content_hash = await digest_from(reader, appended.start)
+            return content_hash if digest == str(appended) else None
 
         parts = [{"ETag": tag, "PartNumber": number} for number, tag in enumerate(tags, start=1)]
         arguments: dict[str, Any] = {"UploadId": upload_id, "MultipartUpload": {"Parts": parts}}

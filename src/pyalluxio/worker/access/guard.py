@@ -241,7 +241,7 @@ class Guard:
         options.file_id, options.ufs_path, options.target_ufs_path = grant.fileId, grant.ufsPath, grant.targetUfsPath
         options.owner, options.group, options.mode = grant.owner, grant.group, grant.mode
         if options.extended_hash != grant.contentHash:
-            options.ClearField("extended_hash")  # the caller has to read the old bytes itself
+            options.extended_hash = ""  # the caller has to read the old bytes itself
 
     def _write_block(self, function: Function, requests: AsyncIterator[bytes], call: Call) -> Any:
         commands: list[Any] = []

@@ -239,7 +239,9 @@ class Persister:
         """Store a file under its key in a bucket; return as `persist`."""
         mount = await self._mounts.get(info.mountId)
         publication = Publication(self._ask_master, info.mountId, info.ufsPath, order.file_id, "")
-        writer = await mount.ufs.create(info.ufsPath, _options_of(info))
+        stored = stored_part_of(info.xattr, order.file_id)
+        options = replace(_options_of(info), extended_hash=None if stored is None else stored.content_hash)
+        writer = await mount.ufs.create(info.ufsPath, options)
         digest = Digest()
         try:
             await self._fill(writer, order, info, mount, digest)

@@ -59,7 +59,7 @@ class UfsFile:
             self._writer = self._writer or await self._create()
             old_path = self._mount.path_below(options.target_ufs_path)
             self.position = await self._writer.copy_start(part.length, options.extended_hash, old_path)
-            self._digest = None if self.position else self._digest
+            self._digest = self._digest and Digest(start=self.position)
             return
         async for piece in self._source.pieces(part):
             await self._append(memoryview(piece))
@@ -81,6 +81,7 @@ class UfsFile:
             unfinished_path=unfinished,
             length_bytes=self.length_bytes,
             xattr=dict(options.xattr),
+            extended_hash=options.extended_hash if options.HasField("extended_hash") else None,
         )
 
     async def continue_from(

@@ -164,7 +164,7 @@ def _persist_file(order: Order) -> Any:
         mode=inode.acl.masked_mode,
         xattr=of_object(inode.xattr),
     )
-    if (stored := append.stored_part(inode)) is not None:
+    if (stored := append.extended_object(inode)) is not None:
         info.xattr.update(with_stored_part(inode.id, stored))
     if order.ufs_path:
         info.ufsPath = order.ufs_path
