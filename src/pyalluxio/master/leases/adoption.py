@@ -45,6 +45,7 @@ class Adoption:
         self._confirmed: list[tuple[str, float]] = []  # each with the time of its request
         self._unlisted: list[tuple[str, str, float]] = []  # new paths that no page has, with their mount points
         self._differing: list[str] = []
+        self._loaded: dict[str, FoundStatus] = {}
 
     async def run(self, objects: Sequence[Any]) -> Any:
         """Return the AdoptResponse, without statuses. Raises NotLeader; Busy; DiskFull; StorageFailed."""
@@ -72,7 +73,11 @@ class Adoption:
                         self._adopt(context, each, first_reads.found(ufs, status, int(age_s * 1000)), implied, adoption)
             return reply
 
-        reply = await self._master.write_in_parts(adopt_all)
+        end_loading = self._metadata.begin_loading(self._loaded)
+        try:
+            reply = await self._master.write_in_parts(adopt_all)
+        finally:
+            end_loading()
         for first_new, top, asked_s in self._unlisted:
             self._metadata.times.changed(first_new, top, asked_s)
         for path, asked_s in self._confirmed:
@@ -95,11 +100,12 @@ class Adoption:
             times = self._metadata.times
             listed = times.entry(path, mount.path) if times.page_bytes else None
             is_listed = bool(listed and listed.status and listed.status.fingerprint == status.fingerprint)
-            if self._was_changed(found, asked_s) or (not is_listed and times.confirmed_s(path, mount.path) > asked_s):
+            if self._is_published(found) or (not is_listed and self._may_be_old(path, mount.path, asked_s)):
                 return
             new = [found.path_of(depth) for depth in range(len(found.inodes), len(found.names))]
             options = replace(self._options, is_opened=fetched.isOpened)
             inode = load_metadata.load_path(context, path, {**dict.fromkeys(new, implied), path: status}, options)
+            self._loaded[path] = status
             if not is_listed and self._metadata.revalidation.has_max_age(path):
                 first_new = next((folder for folder in new if not times.is_unloaded(folder, mount.path)), path)
                 self._unlisted.append((first_new, mount.path, asked_s))
@@ -115,10 +121,12 @@ class Adoption:
         reply.blockId = inode.block_ids[0]
         reply.isWanted = len(inode.block_ids) == 1 and not context.locations(reply.blockId)
 
-    def _was_changed(self, found: Lookup, asked_s: float) -> bool:
+    def _may_be_old(self, path: str, top: str, asked_s: float) -> bool:
+        times = self._metadata.times
+        return times.may_be_outdated(path, asked_s) or times.confirmed_s(path, top) > asked_s
+
+    def _is_published(self, found: Lookup) -> bool:
         published = self._master.published
-        if self._metadata.times.may_be_outdated(found.path, asked_s):
-            return True
         return bool(published.open and published.below((found.path_of(len(found.inodes)),)))
 
     def _is_same(self, path: str, inode: Inode, status: FoundStatus) -> bool:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from pyalluxio.journal.entries import ForgetEntry, PathPropertiesEntry
 from pyalluxio.master.namespace.freshness.max_ages import MAX_AGE
 from pyalluxio.master.namespace.storage.storage_findings import Wanted
+from pyalluxio.master.namespace.sync.tree_sync import TreeSync
 from pyalluxio.master.ops.sync_tree import Area
 from pyalluxio.master.state.features import Feature
 from pyalluxio.ufs.attributes import CONTENT_TYPE, Attributes
@@ -51,9 +52,9 @@ class Site:
     async def adopt(self, report: Any) -> Any:
         return (await self.holder.renewals.adopt(pb.AdoptRequest(objects=[report]))).adoptions[0]
 
-    async def list_names(self, folder: str) -> None:
+    async def list_names(self, folder: str, *, recursive: bool = False) -> None:
         revalidation = self.cluster.master.metadata.revalidation
-        await revalidation.list_page(Area(folder, recursive=False, loads=False), "", Wanted(), revalidation.now_s())
+        await revalidation.list_page(Area(folder, recursive, loads=False), "", Wanted(), revalidation.now_s())
 
     async def forget(self, *paths: str, then: Any = ()) -> None:
         entries = [*[ForgetEntry((await self.cluster.status(path)).fileId) for path in paths], *then]
@@ -119,10 +120,12 @@ async def test_a_new_file_waits_for_a_silent_worker(site: Site, fails_over: bool
     assert not site.is_open()
 
 
-async def test_the_next_leader_refuses_a_report(site: Site) -> None:
-    """It does not know what its predecessor has deleted since the request."""
+async def test_a_report_brings_no_deleted_file_back(site: Site) -> None:
+    """A page still has it, and the next leader does not know what was deleted since the request."""
     cluster, report = site.cluster, site.fetch("a")
+    await site.list_names(TOP)
     await cluster.delete(report.path)
+    assert not (await site.adopt(report)).blockId
     cluster.journal.lose()
     cluster.journal.lead()
     await until(lambda: cluster.master.is_serving)
@@ -162,3 +165,39 @@ async def test_attributes_are_as_old_as_their_request(site: Site) -> None:
     clock.ms += 60_000
     await site.cluster.status(report.path)
     assert (await site.adopt(site.fetch("a"))).status.lacksAttributes
+
+
+@pytest.mark.parametrize("was_listed", [False, True])
+@pytest.mark.parametrize("recursive", [False, True])
+async def test_a_listing_that_overtakes_reports_refuses_only_old_versions(
+    site: Site, recursive: bool, was_listed: bool
+) -> None:
+    if was_listed:
+        await site.list_names(TOP, recursive=recursive)
+    for name in ("b", "more/1", "more/2"):
+        site.bucket.store(f"data/set/{name}")
+    reports = [site.fetch(name) for name in ("a", "b", "clip/1", "more/1", "more/2")]
+    site.bucket.store("data/set/a")
+    site.cluster.clock.ms += 10
+    await site.list_names(TOP, recursive=recursive)
+    is_sure = recursive or not was_listed  # or it has only shown that the folder has changed since
+    assert [(await site.adopt(report)).isWanted for report in reports] == [False, True, True, is_sure, is_sure]
+
+
+async def test_a_page_confirms_no_older_version_that_is_adopted_meanwhile(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The age of the old version would count from the listing."""
+    report, compare = site.fetch("a"), TreeSync._compare_names
+    new = site.bucket.store("data/set/a")
+
+    async def adopt_first(*arguments: Any) -> int:
+        assert (await site.adopt(report)).blockId
+        return await compare(*arguments)
+
+    site.cluster.clock.ms += 20_000
+    with monkeypatch.context() as patch:
+        patch.setattr(TreeSync, "_compare_names", adopt_first)
+        await site.list_names(TOP)
+    site.cluster.clock.ms += 41_000
+    assert (await site.cluster.status(report.path)).length == new.length_bytes

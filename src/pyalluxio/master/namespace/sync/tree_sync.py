@@ -91,12 +91,19 @@ class TreeSync:
         self.in_use = PathsInUse()
         self._applying_count = 0
         self._listings: set[Listing] = set()
-        self._loading: dict[TouchedPaths, Mapping[str, FoundStatus]] = {}  # from kept pages, by path
+        self._loading: dict[int, Mapping[str, FoundStatus]] = {}  # see `begin_loading`
 
     @property
     def is_comparing(self) -> bool:
         """Whether a page is being compared or loaded."""
         return bool(self._listings or self._loading)
+
+    def begin_loading(self, loaded: Mapping[str, FoundStatus]) -> Callable[[], object]:
+        """Tell the listings under way that paths get inodes from earlier answers; call the result after the commit."""
+        self._loading[id(loaded)] = loaded
+        for listing in self._listings:
+            listing.loaded.append(loaded)
+        return functools.partial(self._loading.pop, id(loaded))
 
     async def until_visible(self) -> None:
         """Wait until the paths that listings have added so far are committed; at once, unless one is adding some."""
@@ -531,9 +538,8 @@ class TreeSync:
     ) -> None:
         """Load entries of a kept page. The storage is asked for `contested` paths, and those that may have changed."""
         times, touched = self._times, self._master.locks.watch(area.path)
-        loaded = self._loading[touched] = {path_of(area, each.at): each.found for each in differences if each.found}
-        for listing in self._listings:
-            listing.loaded.append(loaded)
+        loaded = {path_of(area, each.at): each.found for each in differences if each.found}
+        end_loading = self.begin_loading(loaded)
 
         def is_doubtful(path: str) -> bool:
             position = path if path in loaded and not loaded[path].is_directory else f"{path}/"
@@ -570,7 +576,7 @@ class TreeSync:
                 missing = [each for each in missing if each.at.startswith(above) and each.at not in done]
         finally:
             self._master.locks.unwatch(touched)
-            del self._loading[touched]
+            end_loading()
         if tally.failures:
             raise StorageFailed(f'"{tally.failures[0][0]}" cannot be loaded: {tally.failures[0][1]}')
 

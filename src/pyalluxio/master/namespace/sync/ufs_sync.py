@@ -118,7 +118,7 @@ class Metadata:
         self.first_syncs: dict[str, FirstSync] = {}  # by sync point; `watched_paths` keeps it up to date
         self.in_background: set[asyncio.Task[Any]] = set()  # syncs without a call that ends with the leadership
         trees = TreeSync(master, self.times, self._options, self._compare_path, self._report_conflict)
-        self._trees = trees
+        self._trees, self.begin_loading = trees, trees.begin_loading
         self.in_use = trees.in_use
         self.revalidation = Revalidation(master, conf, self.times, trees, self._check_path, self.in_background)
         self.first_reads = FirstReads(master, trees, owner_of)
