@@ -222,7 +222,7 @@ ADDITIONS = {
     "alluxio.grpc.file.CompleteFilePResponse": {"tookXattr": 10001, "isRenamed": 10002},
     "alluxio.grpc.file.ListStatusPartialPOptions": {"keys": 10001},
     "alluxio.grpc.file.ListStatusPartialPResponse": {"keys": 10001},
-    "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002, "isKey": 10003},
+    "alluxio.grpc.file.DeletePOptions": {"unfinishedFileId": 10001, "fileId": 10002, "isKey": 10003, "session": 10100},
     "alluxio.grpc.file.SetAttributePOptions": {"writtenFileId": 10001, "countsAsSynced": 10002, "sticky": 10020},
     "alluxio.grpc.file.CheckConsistencyPOptions": {"descendants": 10001},
     "alluxio.grpc.file.CheckConsistencyPResponse": {"directories": 10001},

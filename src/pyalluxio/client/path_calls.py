@@ -475,7 +475,7 @@ class PathCalls:
         )
         if as_key:
             wanted.isKey = True
-        await self._master.delete(path, wanted)
+        await self._master.delete(path, self._fenced(wanted, path))
 
     async def rename(self, source: StrPath, target: StrPath) -> None:
         """Rename a file or directory. An existing target is refused, even if it is a directory."""
@@ -500,9 +500,13 @@ class PathCalls:
         await self._rename(status.path, target, wanted)
 
     async def _rename(self, source: str, target: str, wanted: Any) -> None:
-        if (session := self.context.session.message_for(source, target)).epoch:
+        await self._master.rename(source, target, self._fenced(wanted, source, target))
+
+    def _fenced(self, wanted: Any, *changed: str) -> Any:
+        """Return the options of a change of some paths, with the fence of a lock that guards it."""
+        if (session := self.context.session.message_for(*changed)).epoch:
             wanted.session.CopyFrom(session)
-        await self._master.rename(source, target, wanted)
+        return wanted
 
     async def set_attribute(
         self,

@@ -134,6 +134,15 @@ class Mount:
         if not (reply := self._waiting.pop(request_id)[1]).done():
             reply.set_exception(OSError(number, os.strerror(number))) if number else reply.set_result(result)
 
+    async def unlink(self, name: str, pid: int) -> None:
+        await self.call(Op.LOOKUP, ROOT_ID, pid, f"{name}\0".encode())
+        await self.call(Op.UNLINK, ROOT_ID, pid, f"{name}\0".encode())
+
+    async def rename(self, name: str, new: str, pid: int) -> None:
+        for each in (name, new):
+            await self.call(Op.LOOKUP, ROOT_ID, pid, f"{each}\0".encode())
+        await self.call(Op.RENAME, ROOT_ID, pid, NUMBER.pack(ROOT_ID) + f"{name}\0{new}\0".encode())
+
     async def open(self, name: str, flags: int, pid: int) -> Descriptor:
         try:
             return await self._open(name.encode() + b"\0", flags, pid)
@@ -143,12 +152,15 @@ class Mount:
         return await self._open(name.encode() + b"\0", flags, pid)
 
     async def _open(self, name: bytes, flags: int, pid: int) -> Descriptor:
-        node_id, size = _ENTRY.unpack_from(await self.call(Op.LOOKUP, ROOT_ID, pid, name))
+        parent_id, (*folders, name) = ROOT_ID, name.split(b"/")
+        for folder in folders:
+            parent_id, _ = _ENTRY.unpack_from(await self.call(Op.LOOKUP, parent_id, pid, folder + b"\0"))
+        node_id, size = _ENTRY.unpack_from(await self.call(Op.LOOKUP, parent_id, pid, name))
         if node_id:
             self.inodes[node_id].set_size(size)
             reply = await self.call(Op.OPEN, node_id, pid, WORD.pack(flags & ~os.O_CREAT))
         elif flags & os.O_CREAT:
-            reply = await self.call(Op.CREATE, ROOT_ID, pid, protocol.CREATE_IN.pack(flags, 0o644, 0) + name)
+            reply = await self.call(Op.CREATE, parent_id, pid, protocol.CREATE_IN.pack(flags, 0o644, 0) + name)
             node_id, size = _ENTRY.unpack_from(reply)
             self.inodes[node_id].set_size(size)
         else:
@@ -178,9 +190,7 @@ class Descriptor:
             if self.flags & os.O_ACCMODE:
                 await self._call(Op.FLUSH, NUMBER.pack(self.handle_id) + bytes(16))
         finally:
-            await asyncio.gather(
-                self._call(Op.RELEASE, NUMBER.pack(self.handle_id) + bytes(16)), return_exceptions=True
-            )
+            await asyncio.gather(self.release(), return_exceptions=True)
 
     async def read(self) -> bytes:
         """Return the whole file."""
@@ -202,14 +212,15 @@ class Descriptor:
     async def sync(self) -> None:
         await self._call(Op.FSYNC, NUMBER.pack(self.handle_id) + bytes(8))
 
-    async def lock(self) -> None:
-        """Wait for an exclusive flock(2), which the close ends."""
-        await self._call(
-            Op.SETLKW,
-            protocol.LOCK_IN.pack(
-                self.handle_id, self.handle_id, 0, 2**63 - 1, fcntl.F_WRLCK, self.pid, protocol.LOCK_FLOCK
-            ),
-        )
+    async def lock(self, kind: int = fcntl.F_WRLCK, *, waits: bool = True, is_flock: bool = True) -> None:
+        """Lock or unlock the whole file."""
+        owner, flags = (self.handle_id, protocol.LOCK_FLOCK) if is_flock else (self.pid, 0)
+        body = protocol.LOCK_IN.pack(self.handle_id, owner, 0, 2**63 - 1, kind, self.pid, flags)
+        await self._call(Op.SETLKW if waits else Op.SETLK, body)
+
+    async def release(self) -> None:
+        """Send what follows the last close, in the background."""
+        await self._call(Op.RELEASE, NUMBER.pack(self.handle_id) + bytes(16))
 
     async def _call(self, op: Op, body: bytes) -> bytes:
         return await self.mount.call(op, self.node_id, self.pid, body)

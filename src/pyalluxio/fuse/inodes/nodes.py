@@ -7,6 +7,7 @@ Rule 3: a status counts only if it was requested after the node's last change, a
         that the cluster lacks.
 Rule 4: a node follows the appends of other clients, which change none of its bytes.
 Rule 5: a lock switches its node to the latest version. The node gets its path back, but lookups may lead elsewhere.
+        A rename or deletion of that name concerns both nodes.
 """
 
 from __future__ import annotations
@@ -39,12 +40,13 @@ class Node:
     is_pinned   this host has a copy of exactly this version, so the node cannot follow appends
     shown_bytes the size that the kernel is given while it may have the old last page; see `Tree.show_growth`
     ending      the last bytes that this mount has appended
+    locked      the directory's open files for which a lock was asked, also those to which no lookup leads
     """
 
     __slots__ = (
         *("_is_dirty", "_lookups", "_unsaved", "attributes", "changed_s", "children", "handles", "id", "inode"),
         *("is_deleted", "known_s", "last_parent", "name", "opened_s", "parent", "was_listed", "was_read"),
-        *("ending", "is_pinned", "leased", "read_bytes", "shown_bytes"),
+        *("ending", "is_pinned", "leased", "locked", "read_bytes", "shown_bytes"),
     )
 
     def __init__(self, node_id: int, attributes: Attributes, known_s: float, unsaved: set[Node]) -> None:
@@ -66,6 +68,7 @@ class Node:
         self.is_deleted = self.was_listed = self.was_read = self.is_pinned = False
         self.shown_bytes: int | None = None
         self.ending: Ending | None = None
+        self.locked: tuple[Node, ...] = ()
 
     @property
     def lookups(self) -> int:
@@ -87,6 +90,16 @@ class Node:
         if is_dirty != self._is_dirty:
             self._is_dirty, self.leased = is_dirty, None
             self._unsaved.add(self)
+
+    def note_lock(self) -> None:
+        """Let this open file share the fate of its name."""
+        if self.last_parent is not None and self not in self.last_parent.locked:
+            self.last_parent.locked += (self,)
+
+    def at(self, name: str) -> list[Node]:
+        """Return the nodes that have a name in this directory; see rule 5."""
+        switched = (node for node in self.locked if node.name == name and node.parent is self)
+        return [node for node in dict.fromkeys((self.children.get(name), *switched)) if node is not None]
 
     def upwards(self) -> Iterator[Node]:
         """Yield this node and its ancestors."""
@@ -226,6 +239,18 @@ class Nodes:
         node.parent, node.last_parent, node.name = parent, parent, name
         parent.children[name] = node
 
+    def rename(self, node: Node, parent: Node, name: str) -> None:
+        """Move a node, and with it the locked versions of its name."""
+        old_parent = node.last_parent
+        assert old_parent is not None
+        locked = [each for each in old_parent.locked if each.name == node.name and not each.is_deleted]
+        old_parent.locked = tuple(each for each in old_parent.locked if each not in locked)
+        self.move(node, parent, name)
+        for each in locked:
+            each.parent, each.last_parent, each.name = each.parent and parent, parent, name
+            each.note_lock()
+            self.unsaved.add(each)
+
     def detach(self, node: Node) -> None:
         """Remove a node's name."""
         if node.parent is not None and node.parent.children.get(node.name) is node:
@@ -241,6 +266,8 @@ class Nodes:
         if node is None or node is self.root:
             return
         node.lookups -= lookups
+        if not node.handles and (parent := node.last_parent) is not None and node in parent.locked:
+            parent.locked = tuple(each for each in parent.locked if each is not node)
         if node.lookups <= 0 and not node.handles:
             self.detach(node)
             del self._by_id[node_id]

@@ -35,7 +35,7 @@ class PathGate:
             try:
                 while True:
                     # A lookup that was running may have put another node at a name.
-                    found = [parent.children[name] for parent, name in names if name in parent.children]
+                    found = [node for parent, name in names for node in parent.at(name)]
                     new = [node for node in found if node not in claimed]
                     if any(above in new for parent, _ in names for above in parent.upwards()):
                         raise Refused(errno.EINVAL)  # a move into or over its own directory would wait for itself

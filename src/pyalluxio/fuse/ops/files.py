@@ -338,6 +338,7 @@ class Files:
         """Note that a handle asks for a lock. From now on, a blank draft outlives a crash of this process."""
         node, _, draft, *_ = self.handle(handle_id)
         self.lockers.add(handle_id)
+        node.note_lock()
         if draft is not None and node.is_dirty and draft.state.is_blank and not draft.lock.locked():
             draft.keep()
 
@@ -455,11 +456,15 @@ class Files:
                 await draft.commit()
 
     @contextlib.asynccontextmanager
-    async def deleting(self, node: Node | None) -> AsyncIterator[None]:
+    async def deleting(self, parent: Node, name: str) -> AsyncIterator[None]:
         """Let descriptors of a file outlive its name, which the body removes from the cluster."""
-        if node is None:
+        async with contextlib.AsyncExitStack() as stack:
+            for node in parent.at(name):
+                await stack.enter_async_context(self._deleting(node))
             yield
-            return
+
+    @contextlib.asynccontextmanager
+    async def _deleting(self, node: Node) -> AsyncIterator[None]:
         draft = None
         if node.handles:
             # The deleting user may not be allowed to read the file.

@@ -4,7 +4,7 @@ Rule 1: before an exclusive lock ends, its file is stored, and so are the files 
 Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts.
 Rule 3: a lock stays in this mount with `local_locks`, with masters without sessions, and once its file has no path.
 Rule 4: a lost lock still excludes this mount's other programs, which share the holder's draft. Until it is released,
-        the leader refuses changes of its file, and the files and renames of its process and that one's children.
+        the leader refuses changes of its file, and what its process and that one's children store, rename or delete.
 
 The kernel reports no close of a descriptor that only reads. So locks also end with the handle that took them.
 """
@@ -167,17 +167,16 @@ class Locks:
             self._storing.discard(stored)
             stored.set_result(None)
             for claim in claims:
-                if claim.handle_id == handle_id:
-                    await self._end(claim)
+                await self._end(claim, handle_id)
             self._closing.discard(handle_id)
 
     async def close(self) -> None:
         """Release all locks, since the mount ends."""
-        await asyncio.gather(*map(self._end, list(self.links)))
+        await asyncio.gather(*(self._end(claim, claim.handle_id) for claim in self.links))
 
     async def follow_names(self) -> None:
         """Move the leader's locks after this mount has renamed or deleted something."""
-        moved = [claim for claim in self.links if claim.path and claim.path != self._path_of(claim.node)]
+        moved = [claim for claim in self.links if self._has_moved(claim)]
         for claim in sorted(moved, key=lambda claim: not claim.node.is_deleted):  # a replaced file makes room first
             if claim in self.links:
                 with self._using(claim):
@@ -217,6 +216,7 @@ class Locks:
             )
             self._add(claim)
             self._files.lockers.add(saved.handle_id)
+            node.note_lock()
             if saved.path:
                 self.links[claim].session.inherit(_key(claim, saved.path), Granted(saved.epoch, saved.ranges))
 
@@ -262,6 +262,10 @@ class Locks:
             return ""
         folder = self._tree.nodes.prefix_of(node.last_parent)
         return folder + node.name if folder else ""
+
+    def _has_moved(self, claim: Claim) -> bool:
+        """Return whether a lock has to leave its path. It stays if another host has removed its directory."""
+        return bool(claim.path) and (claim.node.is_deleted or self._path_of(claim.node) not in ("", claim.path))
 
     # --- locking and unlocking --------------------------------------------------------------------------------------
 
@@ -314,13 +318,19 @@ class Locks:
         await self._follow_name(claim)
         return True
 
-    async def _unlock(self, claim: Claim, first: int = 0, last: int = LAST_BYTE, *, stores: bool = True) -> None:
-        """Give up a range, also if that raises because its file cannot be stored, or the lock was lost."""
+    async def _unlock(
+        self, claim: Claim, first: int = 0, last: int = LAST_BYTE, *, stores: bool = True, closed_id: int | None = None
+    ) -> None:
+        """Give up a range, also if that raises because its file cannot be stored, or the lock was lost.
+
+        closed_id  the handle with which it ends, unless its owner has locked through another one by now
+        """
         if not claim.ranges:
             return
         link = self.links[claim]
         async with link.turn:
-            if (ranges := _limited(without(claim.ranges, first, last))) == claim.ranges:
+            ranges = _limited(without(claim.ranges, first, last))
+            if ranges == claim.ranges or closed_id not in (None, claim.handle_id):
                 return
             failure = None
             try:
@@ -336,21 +346,24 @@ class Locks:
             if failure is not None:
                 raise failure
 
-    async def _end(self, claim: Claim) -> None:
+    async def _end(self, claim: Claim, handle_id: int) -> None:
         if claim in self.links:
             with self._using(claim):
                 try:
-                    await self._unlock(claim)
+                    await self._unlock(claim, closed_id=handle_id)
                 except (AlluxioError, OSError) as error:
                     log.warning('The lock of "%s" has ended with an error: %s', claim.node.name, error)
 
     async def _store_before(self, claim: Claim, ranges: Ranges) -> None:
         """Follow rule 1 for a claim that is to keep only these ranges."""
         if claim.path and not covers(ranges, exclusive(claim.ranges)):
-            if self._storing:
-                await asyncio.wait(self._storing)
+            await self._until_closed_are_stored()
             if claim.node.is_dirty:
                 await asyncio.shield(quiet_task(self._files.sync(claim.node)))
+
+    async def _until_closed_are_stored(self) -> None:
+        if self._storing:
+            await asyncio.wait(self._storing)
 
     def _expire_statuses(self, quiet_s: float) -> None:
         """Drop what this mount and the kernel remember of files, if that may be from before a lock's last release."""
@@ -366,10 +379,12 @@ class Locks:
 
     async def _follow_name(self, claim: Claim) -> None:
         """Move a lock to the path that its file has now. If another host has locked that one, it counts as lost."""
-        if claim.path and claim.path != (path := self._path_of(claim.node)):
+        if self._has_moved(claim):
             session, old = self.links[claim].session, _key(claim, claim.path)
-            if path:
+            if path := self._path_of(claim.node):
                 await session.copy(old, _key(claim, path))
+            if exclusive(claim.ranges):
+                await self._until_closed_are_stored()
             self._record(claim, claim.ranges, path)
             with contextlib.suppress(AlluxioError):  # the session repeats it
                 await session.set(old, ())

@@ -222,7 +222,7 @@ class Names:
         tree = self._tree
         async with tree.gate.moving((parent, name)):
             node = parent.children.get(name)
-            async with self._files.deleting(node):
+            async with self._files.deleting(parent, name):
                 try:
                     await tree.fs.delete(tree.path_in(parent, name))
                 except NotFound:
@@ -243,7 +243,8 @@ class Names:
             node = parent.children.get(name)
             if node is None:
                 raise stale()
-            await self._files.commit_below(node)
+            for each in parent.at(name):
+                await self._files.commit_below(each)
             try:
                 if not may_replace:
                     await tree.fs.rename(source, target)
@@ -257,7 +258,7 @@ class Names:
             except InvalidArgument as error:
                 await self._refuse_other_storage(source, paths.parent(target), error)
                 raise
-            tree.nodes.move(node, new_parent, new)
+            tree.nodes.rename(node, new_parent, new)
             parent.changed_s = new_parent.changed_s = monotonic()
             node.known_s = monotonic()  # an answer about the target that is still on its way must not detach the node
 
@@ -265,7 +266,7 @@ class Names:
         tree = self._tree
         source, target = tree.nodes.path(node), tree.path_in(new_parent, new)
         if node.attributes.kind != stat.S_IFDIR:
-            async with self._files.deleting(new_parent.children.get(new)):
+            async with self._files.deleting(new_parent, new):
                 await tree.fs.replace(source, target)
             return
         existing = await tree.status(target)
@@ -286,7 +287,7 @@ class Names:
 
     async def _remove_directory(self, parent: Node, name: str) -> None:
         fs, path = self._tree.fs, self._tree.path_in(parent, name)
-        async with self._files.deleting(parent.children.get(name)):
+        async with self._files.deleting(parent, name):
             try:
                 await fs.delete(path)
             except FailedPrecondition as error:

@@ -143,6 +143,8 @@ class Continuation:
             self._repeated.remove(request.id)
             if request.op in (Op.SETLK, Op.SETLKW):
                 return partial(self._lock_again, usual)
+            if request.op in (Op.UNLINK, Op.RENAME, Op.RENAME2):
+                return partial(self._move_again, usual)
             return usual if self._is_append(request) else repeated.handler(self._tree, request, usual)
         return usual
 
@@ -390,6 +392,12 @@ class Continuation:
         result, handle_id = await usual(request), _first_number(request.body)
         if any(claim.path for claim in self._locks.of_handle(handle_id)):
             await self._files.catch_up(handle_id)
+        return result
+
+    async def _move_again(self, usual: Handler, request: Request) -> bytes:
+        """Repeat a rename or deletion. Its locks have to follow also if the last process has made it."""
+        result = await repeated.handler(self._tree, request, usual)(request)
+        await self._locks.follow_names()
         return result
 
     async def _refuse_lost(self, usual: Handler, request: Request) -> bytes:

@@ -59,7 +59,7 @@ async def _delete(tree: Tree, usual: Handler, request: Request) -> bytes:
         except (AlluxioError, OSError) as error:
             if errno_of(error) != errno.ENOENT:  # else the first call has reached the master only now
                 raise
-    _note_deleted(tree, node)
+    _note_deleted(tree, parent, name)
     parent.changed_s = monotonic()
     return b""
 
@@ -79,8 +79,8 @@ async def _rename(tree: Tree, usual: Handler, request: Request) -> bytes:
             failure = error
     if not await _has(tree, new_parent, new, node):
         raise failure
-    _note_deleted(tree, new_parent.children.get(new))
-    tree.nodes.move(node, new_parent, new)
+    _note_deleted(tree, new_parent, new)
+    tree.nodes.rename(node, new_parent, new)
     parent.changed_s = new_parent.changed_s = node.known_s = monotonic()
     return b""
 
@@ -104,7 +104,7 @@ async def _has(tree: Tree, parent: Node, name: str, node: Node) -> bool:
     return status is not None and status.file_id == node.attributes.file_id
 
 
-def _note_deleted(tree: Tree, node: Node | None) -> None:
-    if node is not None:
+def _note_deleted(tree: Tree, parent: Node, name: str) -> None:
+    for node in parent.at(name):
         node.is_deleted = True
         tree.nodes.detach(node)

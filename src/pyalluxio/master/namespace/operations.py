@@ -661,7 +661,9 @@ class FileSystemMaster:
     ) -> Whole | None:
         if begun is not None:
             return begun[0]
-        return None if request is None else Whole(Intent(user, request, paths), self._rng.getrandbits(NUMBER_BITS))
+        if request is None:
+            return None
+        return Whole(Intent(user, intents.without_fence(request), paths), self._rng.getrandbits(NUMBER_BITS))
 
     async def _carry_out_whole(self, whole: Whole, lock: PathLock) -> None:
         await self.change(whole.intent.user, whole.intent.request, (whole, lock))

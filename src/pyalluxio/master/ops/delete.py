@@ -85,6 +85,7 @@ class DeleteRequest(Struct):
     file_id: int | None = None  # delete only this file
     is_key: bool = False  # as in a bucket: its directory gets no marker; see `namespace/calls/empty_prefixes.py`
     is_expiry: bool = False  # by the caller's TTL: the right to remove the path itself was checked when that was set
+    session: live_writers.Session | None = None
 
 
 class UfsOutcome(Struct):
@@ -257,7 +258,10 @@ def plan(context: ReadContext, request: DeleteRequest) -> Generator[None, ReadCo
              roots.
     """
     is_given_up = request.unfinished_id is not None
-    if (request.alluxio_only and not is_given_up) or context.is_done(request.operation_id):
+    if context.is_done(request.operation_id):
+        return None
+    live_writers.check_fence(context, request.session, request.path)  # not in `run`, which has to follow the storage
+    if request.alluxio_only and not is_given_up:
         return None
     top, inode = check(context, request)
     if request.alluxio_only and not inode.completed:

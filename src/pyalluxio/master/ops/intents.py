@@ -78,6 +78,11 @@ class Intent(Struct, frozen=True):
     paths: tuple[str, ...]
 
 
+def without_fence(request: ChangeRequest) -> ChangeRequest:
+    """Return a request for its intent: once begun, a change must not stay half done because a lock is lost."""
+    return replace(request, session=None) if isinstance(request, RenameRequest | DeleteRequest) else request
+
+
 def changes_storage(step: UfsStep) -> bool:
     """Return whether a step changes the storage."""
     return not isinstance(step, (ReadFingerprint, ListAll, ProbeMount))
@@ -92,8 +97,6 @@ def begin(tx: ReadTx, emit: Callable[[Entry], None], intent: Intent, number: int
     if not features.is_on(tx, features.Feature.PERMISSION_OPTIONS):
         unset = {name: value for name, value in _WITHOUT_PERMISSION_OPTIONS.items() if hasattr(intent.request, name)}
         intent = replace(intent, request=replace(intent.request, **unset))
-    if isinstance(intent.request, RenameRequest):  # it has passed its fence, and must not stay half done
-        intent = replace(intent, request=replace(intent.request, session=None))
     emit(intents.entry_of_begin(inode, number, encode(intent)))
     return inode.id
 

@@ -113,11 +113,14 @@ def _check_access(context: ReadContext, path: str) -> None:
         raise FileDoesNotExist.at(path) from None
 
 
-def end_epoch(context: OpContext, session_id: int, epoch: int) -> None:
-    """Refuse all further calls of an epoch. Its locks stay until `free`."""
-    session = context.tx.get(SESSIONS, session_id)
-    if session is not None and session.epoch == epoch and not session.has_ended:
+def end_epoch(context: OpContext, silent: SessionEntry) -> bool:
+    """Refuse all further calls of an epoch; its locks stay until `free`. Return False if it has just made a call."""
+    session = context.tx.get(SESSIONS, silent.id)
+    if session is not None and session.epoch == silent.epoch and not session.has_ended:
+        if session != silent:
+            return False
         context.emit(replace(session, has_ended=True))
+    return True
 
 
 def free(context: OpContext, session_id: int, locks: Iterable[LockEntry]) -> None:

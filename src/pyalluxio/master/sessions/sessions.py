@@ -209,8 +209,8 @@ class Sessions:
             await asyncio.sleep(0)
 
     async def _clean_up(self, session: SessionEntry | None, writers: Sequence[WriterEntry]) -> None:
-        if session is not None:
-            await self._master.write(None, partial(locks.end_epoch, session_id=session.id, epoch=session.epoch))
+        if session is not None and not await self._master.write(None, partial(locks.end_epoch, silent=session)):
+            return
         for writer in writers:
             try:
                 await self._free_name(writer)

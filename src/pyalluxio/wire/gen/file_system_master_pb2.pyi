@@ -402,7 +402,7 @@ class DeletePResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class DeletePOptions(_message.Message):
-    __slots__ = ("recursive", "alluxioOnly", "unchecked", "commonOptions", "syncParentNextTime", "deleteMountPoint", "unfinishedFileId", "fileId", "isKey")
+    __slots__ = ("recursive", "alluxioOnly", "unchecked", "commonOptions", "syncParentNextTime", "deleteMountPoint", "unfinishedFileId", "fileId", "isKey", "session")
     RECURSIVE_FIELD_NUMBER: _ClassVar[int]
     ALLUXIOONLY_FIELD_NUMBER: _ClassVar[int]
     UNCHECKED_FIELD_NUMBER: _ClassVar[int]
@@ -412,6 +412,7 @@ class DeletePOptions(_message.Message):
     UNFINISHEDFILEID_FIELD_NUMBER: _ClassVar[int]
     FILEID_FIELD_NUMBER: _ClassVar[int]
     ISKEY_FIELD_NUMBER: _ClassVar[int]
+    SESSION_FIELD_NUMBER: _ClassVar[int]
     recursive: bool
     alluxioOnly: bool
     unchecked: bool
@@ -421,7 +422,8 @@ class DeletePOptions(_message.Message):
     unfinishedFileId: int
     fileId: int
     isKey: bool
-    def __init__(self, recursive: _Optional[bool] = ..., alluxioOnly: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., syncParentNextTime: _Optional[bool] = ..., deleteMountPoint: _Optional[bool] = ..., unfinishedFileId: _Optional[int] = ..., fileId: _Optional[int] = ..., isKey: _Optional[bool] = ...) -> None: ...
+    session: _session_pb2.Session
+    def __init__(self, recursive: _Optional[bool] = ..., alluxioOnly: _Optional[bool] = ..., unchecked: _Optional[bool] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., syncParentNextTime: _Optional[bool] = ..., deleteMountPoint: _Optional[bool] = ..., unfinishedFileId: _Optional[int] = ..., fileId: _Optional[int] = ..., isKey: _Optional[bool] = ..., session: _Optional[_Union[_session_pb2.Session, _Mapping]] = ...) -> None: ...
 
 class DeletePRequest(_message.Message):
     __slots__ = ("path", "options")

@@ -155,3 +155,21 @@ async def test_leftovers_of_clients_without_a_session_are_found_also_by_the_next
         cluster.clock.ms += leftovers.AGE_MS
         await until_answered(names)
         assert await names() == {"cached", "through"}
+
+
+async def test_an_idle_session_that_locks_in_its_last_moment_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A healthy host that locks about once a minute would lose a lock that it has just got."""
+    async with Disk().master() as cluster:
+        sessions, caller = cluster.master.sessions, await Caller(cluster).open()
+        clean_up = sessions._clean_up
+
+        async def lock_first(*arguments: Any) -> None:
+            assert await caller.lock("/f", 0, 9, 1) == Reply.DONE
+            await clean_up(*arguments)
+
+        monkeypatch.setattr(sessions, "_clean_up", lock_first)
+        for _ in range(ROUNDS + 1):
+            await asyncio.gather(*await sessions.make_round())
+        other = Caller(cluster)
+        other.session.id += 1
+        assert await (await other.open()).lock("/f", 0, 9, 1) == Reply.CONFLICT

@@ -389,6 +389,8 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
 
     async def remove(self, request: Any, call: Call) -> Any:
         wanted = requests.delete_request(request)
+        if request.options.session.epoch:
+            wanted.session = requests.session_of(request.options.session, call.user)
         file_id = wanted.unfinished_id
         if file_id is not None:
             self._master.append_turns.ended(file_id)
