@@ -285,6 +285,7 @@ ADDITIONS = {
         "term": 10003,
         "onlyHere": 10004,
         "mastersVersion": 10005,
+        "workerCount": 10130,
     },
 }
 # Our messages in official packages. The journal needs them there.
