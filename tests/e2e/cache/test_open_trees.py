@@ -125,6 +125,12 @@ def test_new_files_take_one_request_and_no_call_of_their_own(tree, way):
             assert file.status.has_id
             return file.read()
 
+    async def connect():  # on a busy machine, a reader asks the leader rather than wait for a handshake
+        channel = fs._core.context.channel(fs._core.context.workers_known[0].address)
+        for link in [await channel.read_link() for _ in paths]:
+            link.release()
+
+    fs._run(connect())
     tree.requests()
     before, adopted = calls(master), metric(master, "Master_AdoptedObjects")
     with fs.prefetch(paths if way == "announced" else ()), ThreadPoolExecutor(8) as threads:
