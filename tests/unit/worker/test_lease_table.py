@@ -62,7 +62,9 @@ def test_a_file_of_a_data_set_takes_less_than_500_bytes(environment: Any, is_sor
     chance = random.Random(SEED)
     classes = [f"n{chance.randrange(10**8):08}" for _ in range(100)]
     keys = [f"imagenet/train/{name}/{name}_{chance.randrange(10**5)}.JPEG" for name in chance.choices(classes, k=4000)]
-    store_and_compare(environment, [status_of(key, chance) for key in (sorted(keys) if is_sorted else keys)])
+    store_and_compare(
+        environment, [status_of(key, chance) for key in (["zebra", *sorted(keys)] if is_sorted else keys)]
+    )
     assert environment.info()["last_pgno"] * environment.stat()["psize"] / len(keys) < 500
 
 

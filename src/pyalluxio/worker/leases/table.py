@@ -163,7 +163,6 @@ def open_environment(shared: Shared, size_bytes: int = 0) -> Any:
 
 @lru_cache(maxsize=4096)
 def permit_key(user: str, acls: bytes) -> bytes:
-    # Like all other keys it sorts before the paths: LMDB fills its pages only if a walk appends at the very end.
     return b"!" + blake2b(msgpack.encode((user, acls)), digest_size=20).digest()
 
 

@@ -11,6 +11,7 @@ from collections import OrderedDict, deque
 from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Any
+from zlib import crc32
 
 from msgspec import Struct, msgpack
 
@@ -89,7 +90,7 @@ class TableWriter:
         has_room = not reply.statuses or self._has_room()
         loss_count, self._serial = self._head.loss_count + (reply.serial != self._serial + 1), reply.serial
         with self._environment.begin(write=True) as tx:
-            for status in reply.statuses:
+            for status in sorted(reply.statuses, key=_scattered):
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
                     continue
                 if status.HasField("tree"):
@@ -221,6 +222,11 @@ class TableWriter:
         self._head.hidden = tuple({sweep.prefix for sweep in self._recalls})
         self._head.has_open_trees = bool(self.open_trees)
         tx.put(HEAD, msgpack.encode(self._head))
+
+
+def _scattered(status: Any) -> int:
+    """Order the files of a reply by chance: ascending keys would leave LMDB's pages half empty. Trees stay last."""
+    return 1 << 32 if status.HasField("tree") else crc32(status.path.encode())
 
 
 def _prefix(folder: str) -> bytes:
