@@ -70,6 +70,7 @@ def mount(invocation: Invocation, path: str, folder: str, words: tuple[str, ...]
       fsname=NAME           the name in `mount` and `df`
       sync                  store a file after every write
       logs=PATTERN:...      store these files while they are written, as with >>; e.g. *.log:*.out
+      whole_appends         store appends only at close or fsync, instead of after 5 s
       staging=FOLDER        keep copies of open files above 8 MB there ($TMPDIR, /var/tmp or /tmp)
       staging_size=SIZE     their limit (32GB or half of the free space; none with staging=FOLDER)
       write_type=TYPE       ASYNC_THROUGH, CACHE_THROUGH, THROUGH or MUST_CACHE

@@ -68,18 +68,21 @@ def test_open_logs_reach_other_hosts_and_survive_their_own(
     mount, shown = host.mount("'logs=*.out'"), tmp_path / "shown"
     fs.write_bytes("/rerun.out", b"of the last run\n")
     flags = {"open.log": os.O_APPEND, "job.out": os.O_TRUNC, "rerun.out": os.O_TRUNC, "model": os.O_TRUNC}
+    flags["shared.log"] = os.O_APPEND
+    creator = os.open(mount.here / "shared.log", os.O_WRONLY | os.O_CREAT)  # as `mkstemp` leaves it
     files = {name: os.open(mount.here / name, os.O_WRONLY | os.O_CREAT | flag) for name, flag in flags.items()}
-    logs = [other / name for name in flags if name != "model"]
+    logs = [other / name for name in flags if name not in ("model", "shared.log")]
     with shown.open("wb") as output, subprocess.Popen(["tail", "-qf", "-s", "0.1", *logs], stdout=output) as tail:
         try:
             for descriptor in files.values():
                 os.write(descriptor, b"step 1\n")
             assert (mount.here / "open.log").read_bytes() == b"step 1\n"
             wait_until(lambda: shown.read_bytes() == b"step 1\n" * 3, PROMISED_S, "the lines")
+            wait_until(lambda: fs.get_status("/shared.log").length > 0, PROMISED_S, "the line of the second descriptor")
         finally:
             tail.kill()
             mount.crash()
-            for descriptor in files.values():
+            for descriptor in (creator, *files.values()):
                 os.closerange(descriptor, descriptor + 1)
     assert [log.read_bytes() for log in logs] == [b"step 1\n"] * 3
     with pytest.raises(OSError, match=os.strerror(errno.EBUSY)):
@@ -163,6 +166,49 @@ def test_bytes_that_were_read_stay_when_another_host_comes_first(job: Mounted, o
             reader.read()
         log.write(b"mine 3")
     assert (job.here / "shared").read_bytes() == fs.read_bytes("/shared") == b"theirs, mine 1, mine 2, mine 3"
+
+
+def test_a_log_that_another_host_shares_can_be_emptied_and_rotated(job: Mounted, fs: FileSystem) -> None:
+    """The truncation did nothing, since the file seemed empty. After the rename, the writer's bytes were discarded."""
+    with (job.here / "common").open("ab", buffering=0) as log:
+        fs.append("/common", b"outdated, ")
+        log.truncate(0)
+        os.fsync(log.fileno())
+        fs.append("/common", b"theirs, ")
+        log.write(b"mine 1, ")
+        os.fsync(log.fileno())
+        log.write(b"mine 2, ")
+        (job.here / "common").rename(job.here / "common.1")
+        log.write(b"mine 3")
+    assert fs.read_bytes("/common.1") == b"theirs, mine 1, mine 2, mine 3"
+
+
+def test_a_full_tail_is_stored_between_two_writes(host: Host, fs: FileSystem) -> None:
+    """The kernel sends the line in two parts, and only the first one fits."""
+    start = bytes(FILE_BYTES_MAX - 3)
+    with (host.mount("staging_size=0").here / "full").open("ab", buffering=0) as log:
+        log.write(start)
+        os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        log.write(b"my line\n")
+        fs.append("/full", b"their line\n")
+    assert fs.read_bytes("/full")[len(start) :] == b"their line\nmy line\n"
+
+
+def test_whole_appends_wait_for_their_close(job: Mounted, host: Host, fs: FileSystem) -> None:
+    here = host.mount("whole_appends").here
+    fs.write_bytes("/report", b"old, ")
+    with (
+        (here / "report").open("ab", buffering=0) as report,
+        (here / "download").open("ab", buffering=0) as download,
+        (job.here / "report").open("ab", buffering=0) as log,
+    ):
+        report.write(b"mine 1, ")
+        download.write(b"half")
+        log.write(b"theirs, ")
+        wait_until(lambda: b"theirs" in fs.read_bytes("/report"), PROMISED_S, "the later append")
+        assert not fs.get_status("/download").is_completed
+        report.write(b"mine 2")
+    assert (fs.read_bytes("/report"), fs.read_bytes("/download")) == (b"old, theirs, mine 1, mine 2", b"half")
 
 
 def test_a_log_can_be_changed_renamed_and_deleted_while_it_is_open(job: Mounted, fs: FileSystem) -> None:

@@ -37,6 +37,7 @@ def capability(*flags: str, mode: str = "MULTI_NODE_MULTI_WRITER") -> VolumeCapa
         "ro=1",
         "logs=${alluxio.home}",
         "logs=*.log:",
+        "logs=*.log,whole_appends",
     ],
 )
 def test_options_beyond_the_mount_are_refused(flag: str) -> None:

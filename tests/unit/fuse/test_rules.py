@@ -7,6 +7,7 @@ from mmap import PAGESIZE
 
 import pytest
 
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.rules import logs
 from pyalluxio.fuse.rules.drafts import AtRestart, DraftState
@@ -28,6 +29,24 @@ def test_the_timer_does_not_cut_a_write_that_the_kernel_has_split() -> None:
     log.add(110, PAGESIZE - 110, DELAY_S)
     assert (log.take_due(DELAY_S), log.due_s) == (10, 2 * DELAY_S)
     assert (log.take_due(2 * DELAY_S), log.due_s) == (PAGESIZE - 100, None)
+
+
+def test_a_split_write_stays_whole_after_one_that_has_ended_with_its_page() -> None:
+    log = log_with(PAGESIZE - 100)
+    log.add(PAGESIZE, TRANSFER_BYTES_MAX, DELAY_S)
+    assert log.take_due(DELAY_S) == PAGESIZE - 100
+
+
+def test_a_split_write_stays_whole_while_the_mount_restarts() -> None:
+    log = log_with(10)
+    log.add(110, PAGESIZE - 110, DELAY_S - 2)
+    assert log.take_due(DELAY_S) == 10
+
+
+def test_direct_io_splits_a_write_at_the_pages_of_its_buffer() -> None:
+    log = log_with(10)
+    log.add(110, TRANSFER_BYTES_MAX - 48, DELAY_S)
+    assert log.take_due(DELAY_S) == 10
 
 
 def test_an_attempt_in_doubt_is_repeated_without_later_bytes() -> None:

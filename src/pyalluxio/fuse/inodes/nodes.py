@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import math
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import count, islice
 
 from pyalluxio import path as paths
@@ -239,17 +239,18 @@ class Nodes:
         node.parent, node.last_parent, node.name = parent, parent, name
         parent.children[name] = node
 
-    def rename(self, node: Node, parent: Node, name: str) -> None:
-        """Move a node, and with it the locked versions of its name."""
+    def rename(self, node: Node, parent: Node, name: str, logs: Iterable[Node] = ()) -> None:
+        """Move a node, and with it the locked versions of its name, and the detached `logs` that append to it."""
         old_parent = node.last_parent
         assert old_parent is not None
         locked = [each for each in old_parent.locked if each.name == node.name and not each.is_deleted]
         old_parent.locked = tuple(each for each in old_parent.locked if each not in locked)
         self.move(node, parent, name)
-        for each in locked:
+        for each in (*locked, *logs):
             each.parent, each.last_parent, each.name = each.parent and parent, parent, name
-            each.note_lock()
             self.unsaved.add(each)
+        for each in locked:
+            each.note_lock()
 
     def detach(self, node: Node) -> None:
         """Remove a node's name."""

@@ -25,7 +25,7 @@ _UNDOING = {
 }  # fmt: skip
 _SWITCHES = (
     "all_squash", "allow_other", "allow_root", "cluster_permissions", "default_permissions", "direct_io", "impersonate",
-    "local_locks", "passthrough",
+    "local_locks", "passthrough", "whole_appends",
 )  # fmt: skip
 _CACHES = ("attr_timeout", "entry_timeout", "negative_timeout", "open_timeout")
 # For mount(8) and systemd, always in force, or settings of FUSE libraries that have no counterpart.
@@ -56,6 +56,7 @@ class MountOptions:
     impersonate: bool = False
     local_locks: bool = False
     passthrough: bool = False
+    whole_appends: bool = False
     attr_timeout: float = 1.0
     entry_timeout: float = 1.0
     negative_timeout: float = 0.0
@@ -135,6 +136,8 @@ def parse(texts: Iterable[str]) -> MountOptions:
         setattr(options, name, max(getattr(options, name), options.open_timeout))
     if options.passthrough and "ro" not in options.kernel_flags:
         raise InvalidArgument("With passthrough, a file that is being read cannot be opened for writing. Add -o ro.")
+    if options.whole_appends and options.logs:
+        raise InvalidArgument("The mount options whole_appends and logs contradict each other. Choose one.")
     if options.impersonate:
         _prepare_impersonation(options, given)
     return options

@@ -137,15 +137,14 @@ class Files:
     async def begin(self, handle_id: int, flags: int) -> None:
         """Finish an open that creates or empties its file, or else drop its handle. The caller is inside the gate.
 
-        A log is stored at once, so that all hosts can append to it. Masters before 0.4 cannot append: there a new one
-        is written like any other file.
+        A log is stored at once, so that all hosts can append to it.
         """
-        node, _, draft, user, *_ = self.handle(handle_id)
+        node, _, draft, *_ = self.handle(handle_id)
         assert draft is not None
         try:
             if flags & os.O_TRUNC:
                 await draft.truncate(0)
-            if self.is_log(node, flags) and (user.fs.context.master.keeps_permissions or not draft.state.is_new):
+            if self.is_log(node, flags) and draft.may_be_stored_early:
                 await draft.commit()
         except BaseException:
             await self._release(handle_id)
@@ -289,13 +288,14 @@ class Files:
 
     async def truncate(self, node: Node, size_bytes: int) -> None:
         """Change a file's size; at once if it is not open for writing. The caller is inside the gate."""
-        if not self._has_writers(node) and not node.is_deleted:
+        is_open = self._has_writers(node)
+        if not is_open and not node.is_deleted:
             await self._check_writable(node, replaces=size_bytes == 0)
         if size_bytes:
             await self._require_content(node)
         draft = self._join_draft(node)
         try:
-            await draft.truncate(size_bytes)
+            await draft.truncate(size_bytes, may_be_outdated=is_open)
         finally:
             await self._leave_draft(node, draft)
 
@@ -455,6 +455,12 @@ class Files:
             if node.is_dirty and top in named.upwards():  # an overtaken log has left its name to another node
                 await draft.commit()
 
+    def overtaken_logs(self, node: Node) -> list[Node]:
+        """Return the nodes that still append to a node's file, although they have left its name to that node."""
+        place = node.last_parent, node.name, node.attributes.version.origin_id
+        detached = (each for each in self._drafts if each.parent is None and each is not node)
+        return [each for each in detached if (each.last_parent, each.name, each.attributes.origin_id) == place]
+
     @contextlib.asynccontextmanager
     async def deleting(self, parent: Node, name: str) -> AsyncIterator[None]:
         """Let descriptors of a file outlive its name, which the body removes from the cluster."""
@@ -489,7 +495,7 @@ class Files:
         half_written = {handle.node for handle in self._handles.values() if handle.unwritten}
         for node, draft in list(self._drafts.items()):
             is_closed = (is_unused or draft.state.is_closed_by(unmounted_s)) and node not in half_written
-            if is_closed or draft.only_appends:
+            if is_closed or (draft.only_appends and draft.may_be_stored_early):
                 with contextlib.suppress(AlluxioError, OSError):  # the draft logs it
                     await draft.commit()
             elif node.is_dirty and not node.is_deleted:

@@ -126,8 +126,8 @@ class Names:
         tree = self._tree
         async with tree.gate.using(parent):
             path = tree.path_in(parent, name)
-            may_be_shared = self._files.is_log_name(parent, name, flags) and not flags & os.O_EXCL
-            if may_be_shared and await self._create_hidden(path, mode=mode & 0o777, umask=umask):
+            is_log = self._files.is_log_name(parent, name, flags) and not tree.options.whole_appends
+            if is_log and not flags & os.O_EXCL and await self._create_hidden(path, mode=mode & 0o777, umask=umask):
                 try:
                     node = await self._made(parent, name, caller)
                 except NotFound:  # another client has deleted it already
@@ -258,7 +258,7 @@ class Names:
             except InvalidArgument as error:
                 await self._refuse_other_storage(source, paths.parent(target), error)
                 raise
-            tree.nodes.rename(node, new_parent, new)
+            tree.nodes.rename(node, new_parent, new, self._files.overtaken_logs(node))
             parent.changed_s = new_parent.changed_s = monotonic()
             node.known_s = monotonic()  # an answer about the target that is still on its way must not detach the node
 

@@ -1,6 +1,7 @@
 """The rules for appends to a stored file. The bytes that are not stored yet are its tail.
 
-Rule 1: a close or an fsync stores the tail in one piece. So does a timer, once a byte has waited for `DELAY_S`.
+Rule 1: a close or an fsync stores the tail in one piece. So does a timer, once a byte has waited for `DELAY_S`, but it
+        leaves the first parts of a write(2) until they are due themselves.
 Rule 2: appends undo nothing. If the path has another version by now, the tail goes to the end of that, provided that it
         continues the one that was appended to. A program that appends by rewriting the file gives it a new origin, so
         there the last bytes that this mount knows are compared.
@@ -21,14 +22,15 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.rules.versions import Version
 
 # Half of the 10 s within which other hosts can read a byte; the rest is for storing it, and for `attr_timeout`.
 DELAY_S = 5.0
 RETRY_S = 1.0
 ENDING_BYTES = 256
-# The kernel splits a write(2) at the ends of pages. The timer leaves what may be its first parts in the tail, if they
-# are younger and shorter than this.
+# The kernel splits a write(2) where a page ends: of the file, or with direct I/O of a full request's buffer. Requests
+# that end there count as parts of one write, unless a longer pause separates them or they exceed this size together.
 SPLIT_WRITE_S, SPLIT_WRITE_BYTES = 1.0, 8 << 20
 
 
@@ -78,6 +80,7 @@ class Log(Struct, array_like=True, gc=False):
     split_since_s: float = 0.0  # when the first byte after these came
     due_s: float | None = None
     number: int = 0  # by which the supervisor knows the tail
+    written_s: float = 0.0  # the time of the last write
 
     @property
     def next_mark(self) -> Mark:
@@ -87,21 +90,23 @@ class Log(Struct, array_like=True, gc=False):
     def add(self, offset: int, count: int, now_s: float) -> None:
         """Note a write at what the kernel takes for the end of the file."""
         self.is_overtaken |= offset != self.base.size_bytes + self.length
-        if self.whole_bytes == self.length:
-            self.split_since_s = now_s
-        self.length, self.next_offset = self.length + count, offset + count
-        if self.next_offset % mmap.PAGESIZE:
+        if self.whole_bytes == self.length or now_s > self.written_s + SPLIT_WRITE_S:
+            self.whole_bytes, self.split_since_s = self.length, now_s
+        self.length, self.next_offset, self.written_s = self.length + count, offset + count, now_s
+        if self.next_offset % mmap.PAGESIZE and count <= TRANSFER_BYTES_MAX - mmap.PAGESIZE:
             self.whole_bytes = self.length
         if self.due_s is None:
             self.due_s = now_s + DELAY_S
 
     def take_due(self, now_s: float) -> int:
         """Return how many bytes the timer stores now, and set it for the others."""
-        is_split = (
-            0 < self.length - self.whole_bytes <= SPLIT_WRITE_BYTES and now_s < self.split_since_s + SPLIT_WRITE_S
-        )
+        is_split = 0 < self.length - self.whole_bytes <= SPLIT_WRITE_BYTES and now_s < self.split_since_s + DELAY_S
         self.due_s = self.split_since_s + DELAY_S if is_split else None
         return self.whole_bytes if is_split else self.length
+
+    def bytes_to_free(self) -> int:
+        """Return how many bytes are stored early if this host has no room for the next part of a write."""
+        return self.whole_bytes if self.length - self.whole_bytes <= TRANSFER_BYTES_MAX else self.length
 
     def note_interruption(self, now_s: float) -> None:
         """Set the timer again, after a failure or a crash."""

@@ -23,6 +23,7 @@ from pyalluxio.errors import AlluxioError, FailedPrecondition, FileIncomplete, N
 from pyalluxio.fuse.inodes.attributes import Attributes
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
+from pyalluxio.fuse.kernel.protocol import TRANSFER_BYTES_MAX
 from pyalluxio.fuse.kernel.refusals import Refused, is_stale, replaced
 from pyalluxio.fuse.read.reading import Reading
 from pyalluxio.fuse.rules.logs import ENDING_BYTES, Ending, Log, Mark, Step
@@ -101,10 +102,11 @@ class Appender:
             return False
         return True
 
-    def return_to_memory(self) -> None:
-        """Let an empty tail take one write in memory, whatever the limits are."""
+    async def store_for_room(self, rewrite: Rewrite) -> None:
+        """Store the finished writes, and let the tail take one in memory, whatever the limits are."""
+        await self.store(self.log.bytes_to_free(), rewrite)
         if self._tail.is_staged:
-            self._use(Tail.create(self._budget))
+            self._use(await self._copied(self._tail.descriptor, 0, self.log.length, is_staged=False))
 
     def add(self, offset: int, data: bytes | memoryview) -> None:
         """Take a write. The caller must not wait for anything between this and its reply."""
@@ -236,7 +238,8 @@ class Appender:
     async def _note_stored(self, latest: Version) -> None:
         log, node, count = self.log, self._node, self.log.unsettled_bytes
         last_bytes, rest = self._tail.read(max(0, count - ENDING_BYTES), min(count, ENDING_BYTES)), log.length - count
-        tail = await self._copied(self._tail.descriptor, count, rest, is_staged=self._tail.is_staged and rest > 0)
+        is_staged = self._tail.is_staged and rest > TRANSFER_BYTES_MAX
+        tail = await self._copied(self._tail.descriptor, count, rest, is_staged=is_staged)
         log.note_stored(latest, last_bytes)
         node.ending, node.known_s = log.ending, monotonic()
         node.attributes.ufs_fingerprint, node.attributes.stable_id = "", 0

@@ -112,6 +112,12 @@ class Draft:
         """Whether a commit would keep all stored bytes, and only add to them."""
         return self._appender is not None and self._appender.log.length > 0
 
+    @property
+    def may_be_stored_early(self) -> bool:
+        """Whether it is stored before its close if it is a log. A new one is not with masters that cannot append."""
+        can_append = self.user.fs.context.master.keeps_permissions
+        return not self._tree.options.whole_appends and (can_append or not self.state.is_new)
+
     async def read(self, offset: int, count: int) -> bytes | None:
         """Return bytes of the draft; None if the cluster has them."""
         async with self.lock:
@@ -160,14 +166,14 @@ class Draft:
             await self._end_appends()
             node.is_dirty |= is_mapped
             await self._write(call, offset, data, flags, is_mapped=is_mapped)
-            if is_append and not node.is_deleted and not self.state.is_new:
+            if is_append and not node.is_deleted and self.may_be_stored_early:
                 self._set_timer(time.monotonic() + logs.DELAY_S)
 
         # A log that lacks a refused line is still worth continuing.
         await self._change(write, leaves_gap=not is_append)
 
-    async def truncate(self, size_bytes: int) -> None:
-        """Shorten the file, or extend it with zeros."""
+    async def truncate(self, size_bytes: int, *, may_be_outdated: bool = False) -> None:
+        """Shorten the file, or extend it with zeros. `may_be_outdated`: the caller has not just refreshed the node."""
 
         async def truncate() -> None:
             self.state.check_unpublished()
@@ -190,6 +196,10 @@ class Draft:
             await self._cancel_upload(size_bytes)
             self.state.note_truncation(old_bytes, size_bytes, was_dirty=was_dirty)
             self._changed(size_bytes)
+            path = self._tree.nodes.find_path(self._node)
+            if may_be_outdated and path and self.state.is_blank and not self.state.is_new:
+                latest = await self._tree.status(path)  # another client may have filled it since it was opened
+                self.state.is_blank = latest is None or not (latest.is_completed and latest.length)
 
         await self._change(truncate)
 
@@ -316,8 +326,9 @@ class Draft:
 
     def resume(self) -> None:
         """Set the timer of a log, once the mount's state is restored and can be saved again."""
-        if self._appender is not None and self._appender.is_cheap and self._appender.log.due_s is not None:
-            self._set_timer(self._appender.log.due_s)
+        appender = self._appender
+        if appender is not None and appender.is_cheap and appender.log.due_s is not None and self.may_be_stored_early:
+            self._set_timer(appender.log.due_s)
 
     async def _restore_content(self, kept: Copy, descriptor: int) -> None:
         tree, node = self._tree, self._node
@@ -560,8 +571,7 @@ class Draft:
         if not appender.log.length:
             await appender.prepare()
         if not await appender.make_room(data):
-            await appender.store(appender.log.length, self._rewrite)
-            appender.return_to_memory()
+            await appender.store_for_room(self._rewrite)
         self._add(appender, call, offset, data)
 
     def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview) -> None:
