@@ -155,6 +155,7 @@ ADDITIONS = {
     "alluxio.grpc.file.GetStatusPOptions": {
         "withObjectAttributes": 10010,
         "withObjectTags": 10011,
+        "needsObjectAttributes": 10120,
         "confirmsAbsence": 10012,
         "willRead": 10020,
         "readsWhole": 10021,
@@ -181,9 +182,13 @@ ADDITIONS = {
         "isPersisting": 10008,
         "hasShares": 10009,
     },
-    "alluxio.grpc.file.FileSystemHeartbeatPOptions": {"failedFiles": 10001, "failures": 10002},
+    "alluxio.grpc.file.FileSystemHeartbeatPOptions": {
+        "failedFiles": 10001,
+        "failures": 10002,
+        "keepsEncryption": 10120,
+    },
     "alluxio.grpc.block.CommitBlockPRequest": {"needsFile": 10001, "moreBlockIds": 10120},
-    "alluxio.grpc.block.CommitBlockPResponse": {"tookMoreBlocks": 10120},
+    "alluxio.grpc.block.CommitBlockPResponse": {"tookMoreBlocks": 10120, "mayGrowFiles": 10121},
     "alluxio.grpc.file.ListStatusPOptions": {
         "messageLength": 10001,
         "withoutIds": 10002,

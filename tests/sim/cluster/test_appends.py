@@ -22,6 +22,7 @@ from pyalluxio.errors import (
     Unimplemented,
 )
 from pyalluxio.master.state import features
+from pyalluxio.wire.server.own_cluster import WITH_GROWN_FILES
 from pyalluxio.worker.rpc.extending import Extending
 from tests.sim.cluster.bucket import SimObjects
 from tests.sim.cluster.cluster import Cluster
@@ -244,6 +245,29 @@ def test_appends_work_during_an_upgrade(older: str, monkeypatch: pytest.MonkeyPa
         for write_type in ("ASYNC_THROUGH", "CACHE_THROUGH", "ASYNC_THROUGH"):
             await cluster.grow(fs, 10, write_type, if_origin_id=first.origin_id)
         assert (await fs.get_status(LOG)).xattr["user.a"] == b"1"
+        await cluster.check(fs)
+
+    Growing(script).run()
+
+
+def test_no_file_outgrows_its_block_while_a_downgrade_is_possible(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker of 0.3 would delete that block, which may be the only copy."""
+
+    async def refuse(*_: object) -> None:
+        raise PermissionDenied("Refused.")
+
+    is_on = features.is_on
+    monkeypatch.setattr(features, "is_on", lambda tx, each: each is not features.Feature.APPENDS and is_on(tx, each))
+
+    async def script(cluster: Growing, fs: AsyncFileSystem) -> None:
+        for length in (300_000, 10, 10):
+            await cluster.grow(fs, length, "MUST_CACHE")
+        with monkeypatch.context() as patch, pytest.raises(PermissionDenied):
+            patch.setattr(Attempt, "complete", refuse)
+            await cluster.grow(fs, 500, "MUST_CACHE")
+        folder, last = cluster.workers["w1"].disk.path / "alluxioworker", (await fs.get_status(LOG)).blocks[-1]
+        assert (folder / str(last.block_id)).stat().st_size == last.length
+        assert WITH_GROWN_FILES not in (folder / ".worker").read_text()
         await cluster.check(fs)
 
     Growing(script).run()

@@ -195,6 +195,9 @@ async def running_worker(
         queue_max=cache_queue_max,
     )
 
+    async def may_grow() -> bool:
+        return True
+
     async def commit_all(made: Any) -> None:
         for block in made:
             await commit(block)
@@ -206,7 +209,7 @@ async def running_worker(
         WriteStreams(blocks, mounts, commit, commit_in_ufs, metrics),
         ShortCircuit(blocks, commit, metrics),
         caching,
-        Extending(blocks, commit_all, metrics),
+        Extending(blocks, commit_all, may_grow, metrics),
     )
     handlers = [handler for name in (SERVICE, SMALL_BLOCKS, BLOCK_LINKS) for handler in handlers_of(name, service)]
     links, mistakes = [], []

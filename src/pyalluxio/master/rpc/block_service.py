@@ -252,14 +252,17 @@ class BlockMasterWorkerService:
         metrics: MetricsSink,
         cluster_id: Callable[[], str] = lambda: "",
         masters_version: Callable[[], int] = lambda: 0,
+        has_appends: Callable[[], bool] = lambda: False,
     ) -> None:
         """cluster_id   which workers store, to detect masters of other clusters; "" until there is one
         masters_version   changes whenever this leader learns of a master, to which workers then report, too
+        has_appends  whether the journal has their feature level
         """
         self._blocks = blocks
         self._metrics = metrics
         self._cluster_id = cluster_id
         self._masters_version = masters_version
+        self._has_appends = has_appends
         # By worker: a report waits for the previous one. A lock exists while a report uses it.
         self._turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
 
@@ -419,7 +422,9 @@ class BlockMasterWorkerService:
             registry.unknown.watch(block_ids, now_ms)
         elif request.moreBlockIds:
             registry.unknown.watch(metadata.unknown_blocks(block_ids), now_ms)
-        return pb.CommitBlockPResponse(tookMoreBlocks=bool(request.moreBlockIds) or None)
+        return pb.CommitBlockPResponse(
+            tookMoreBlocks=bool(request.moreBlockIds) or None, mayGrowFiles=self._has_appends() or None
+        )
 
     async def commit_block_in_ufs(
         self, request: pb.CommitBlockInUfsPRequest, call: Call

@@ -54,6 +54,7 @@ from pyalluxio.master.rpc.security.auth_service import AuthService
 from pyalluxio.master.rpc.security.node_admission import WorkerAdmission, only
 from pyalluxio.master.rpc.snapshot_service import RaftJournalService
 from pyalluxio.master.rpc.storage_limit_service import StorageLimitService
+from pyalluxio.master.state import features
 from pyalluxio.master.state.acl import READ
 from pyalluxio.obs.exposition import Numbers
 from pyalluxio.processes.master.file_handlers import file_handlers
@@ -114,6 +115,10 @@ def handlers(parts: Parts) -> list[Handler]:
     """Return the handlers of a master's RPC port."""
     master, masters_allowed, workers_allowed = parts.master, parts.masters_allowed, parts.workers_allowed
     by_address = not workers_allowed.has_certificates
+
+    def has_appends() -> bool:
+        with master.file_system.view() as context:
+            return features.is_on(context.tx, features.Feature.APPENDS)
 
     def of_workers(service: str, implementation: object) -> list[Handler]:
         found = of_own_cluster(handlers_of(service, implementation), master.cluster_id)
@@ -190,7 +195,9 @@ def handlers(parts: Parts) -> list[Handler]:
         *master.calls.guarded(of_the_leader),
         *of_workers(
             "alluxio.grpc.block.BlockMasterWorkerService",
-            BlockMasterWorkerService(blocks, master.metrics, master.cluster_id, lambda: master.masters.version),
+            BlockMasterWorkerService(
+                blocks, master.metrics, master.cluster_id, lambda: master.masters.version, has_appends
+            ),
         ),
         *handlers_of(journal_admin_service.SERVICE, parts.journal),
         *(handler for handler in of_meta if handler.method.name in OF_EVERY_MASTER),

@@ -483,7 +483,7 @@ def _service(
         ),
         ShortCircuit(blocks, reporting.commit, metrics),
         cache_requests,
-        Extending(blocks, reporting.commit_all, metrics),
+        Extending(blocks, reporting.commit_all, reporting.may_grow_files, metrics),
     )
     return service, cache_requests
 

@@ -417,10 +417,12 @@ class BlockHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[_common_pb2.Command, _Mapping]] = ..., acknowledgedReport: _Optional[int] = ..., leads: _Optional[bool] = ..., term: _Optional[int] = ..., onlyHere: _Optional[int] = ..., mastersVersion: _Optional[int] = ..., workerCount: _Optional[int] = ...) -> None: ...
 
 class CommitBlockPResponse(_message.Message):
-    __slots__ = ("tookMoreBlocks",)
+    __slots__ = ("tookMoreBlocks", "mayGrowFiles")
     TOOKMOREBLOCKS_FIELD_NUMBER: _ClassVar[int]
+    MAYGROWFILES_FIELD_NUMBER: _ClassVar[int]
     tookMoreBlocks: bool
-    def __init__(self, tookMoreBlocks: _Optional[bool] = ...) -> None: ...
+    mayGrowFiles: bool
+    def __init__(self, tookMoreBlocks: _Optional[bool] = ..., mayGrowFiles: _Optional[bool] = ...) -> None: ...
 
 class CommitBlockPRequest(_message.Message):
     __slots__ = ("workerId", "usedBytesOnTier", "tierAlias", "blockId", "length", "options", "mediumType", "needsFile", "moreBlockIds")

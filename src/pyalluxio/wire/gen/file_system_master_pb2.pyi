@@ -492,7 +492,7 @@ class GetStatusPResponse(_message.Message):
     def __init__(self, fileInfo: _Optional[_Union[FileInfo, _Mapping]] = ..., lookedUpBlockId: _Optional[int] = ..., lookedUpAt: _Optional[_Union[_common_pb2.WorkerNetAddress, _Mapping]] = ..., lookedUpGrant: _Optional[bytes] = ...) -> None: ...
 
 class GetStatusPOptions(_message.Message):
-    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash", "withObjectAttributes", "withObjectTags", "confirmsAbsence", "willRead", "readsWhole", "takesContent")
+    __slots__ = ("loadMetadataType", "commonOptions", "accessMode", "updateTimestamps", "includeRealContentHash", "withObjectAttributes", "withObjectTags", "needsObjectAttributes", "confirmsAbsence", "willRead", "readsWhole", "takesContent")
     LOADMETADATATYPE_FIELD_NUMBER: _ClassVar[int]
     COMMONOPTIONS_FIELD_NUMBER: _ClassVar[int]
     ACCESSMODE_FIELD_NUMBER: _ClassVar[int]
@@ -500,6 +500,7 @@ class GetStatusPOptions(_message.Message):
     INCLUDEREALCONTENTHASH_FIELD_NUMBER: _ClassVar[int]
     WITHOBJECTATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     WITHOBJECTTAGS_FIELD_NUMBER: _ClassVar[int]
+    NEEDSOBJECTATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CONFIRMSABSENCE_FIELD_NUMBER: _ClassVar[int]
     WILLREAD_FIELD_NUMBER: _ClassVar[int]
     READSWHOLE_FIELD_NUMBER: _ClassVar[int]
@@ -511,11 +512,12 @@ class GetStatusPOptions(_message.Message):
     includeRealContentHash: bool
     withObjectAttributes: bool
     withObjectTags: bool
+    needsObjectAttributes: bool
     confirmsAbsence: bool
     willRead: bool
     readsWhole: bool
     takesContent: bool
-    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ..., withObjectAttributes: _Optional[bool] = ..., withObjectTags: _Optional[bool] = ..., confirmsAbsence: _Optional[bool] = ..., willRead: _Optional[bool] = ..., readsWhole: _Optional[bool] = ..., takesContent: _Optional[bool] = ...) -> None: ...
+    def __init__(self, loadMetadataType: _Optional[_Union[LoadMetadataPType, str]] = ..., commonOptions: _Optional[_Union[FileSystemMasterCommonPOptions, _Mapping]] = ..., accessMode: _Optional[_Union[_common_pb2.Bits, str]] = ..., updateTimestamps: _Optional[bool] = ..., includeRealContentHash: _Optional[bool] = ..., withObjectAttributes: _Optional[bool] = ..., withObjectTags: _Optional[bool] = ..., needsObjectAttributes: _Optional[bool] = ..., confirmsAbsence: _Optional[bool] = ..., willRead: _Optional[bool] = ..., readsWhole: _Optional[bool] = ..., takesContent: _Optional[bool] = ...) -> None: ...
 
 class GetStatusPRequest(_message.Message):
     __slots__ = ("path", "options")
@@ -1344,14 +1346,16 @@ class FileSystemHeartbeatPResponse(_message.Message):
     def __init__(self, command: _Optional[_Union[FileSystemCommand, _Mapping]] = ...) -> None: ...
 
 class FileSystemHeartbeatPOptions(_message.Message):
-    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures")
+    __slots__ = ("persistedFileFingerprints", "failedFiles", "failures", "keepsEncryption")
     PERSISTEDFILEFINGERPRINTS_FIELD_NUMBER: _ClassVar[int]
     FAILEDFILES_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
+    KEEPSENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     persistedFileFingerprints: _containers.RepeatedScalarFieldContainer[str]
     failedFiles: _containers.RepeatedScalarFieldContainer[int]
     failures: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ...) -> None: ...
+    keepsEncryption: bool
+    def __init__(self, persistedFileFingerprints: _Optional[_Iterable[str]] = ..., failedFiles: _Optional[_Iterable[int]] = ..., failures: _Optional[_Iterable[str]] = ..., keepsEncryption: _Optional[bool] = ...) -> None: ...
 
 class FileSystemHeartbeatPRequest(_message.Message):
     __slots__ = ("workerId", "persistedFiles", "options")

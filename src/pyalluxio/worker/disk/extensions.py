@@ -7,7 +7,8 @@ An append never changes a block: the new version has blocks with new ids. But th
                      checksums, which say where its block ends
 
 The last block is copied instead if it is small, if a rival has extended its file already, if its checksums are an
-attribute of that file, or if a reader that would not stop at its end holds `flock` on it.
+attribute of that file, or if a reader that would not stop at its end holds `flock` on it. It is also copied while the
+cluster can return to a release that would delete a block whose file is longer (`identity`).
 
 Each version counts fully towards the quota, and a log may get hundreds of versions before the master's order to free
 the first arrives. So when a version is extended, which shows that it has won, the one before it is deleted. Its readers
@@ -20,7 +21,7 @@ import asyncio
 import fcntl
 import os
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from itertools import groupby
 
@@ -42,6 +43,8 @@ RIVALS_MAX = 16
 LINKED_AT_ONCE = 64
 _COPY_BYTES = 2 << 20
 
+MayGrow = Callable[[], Awaitable[bool]]  # whether a file may become longer than its block
+
 
 class _Lineage(Struct):
     """The versions of one file on this worker: the latest that was extended, and the attempts to extend it."""
@@ -61,7 +64,8 @@ class _Version(Struct, gc=False):
 class Extensions:
     """The growing files of one worker. What it knows of them is in memory only, and merely saves space and errors."""
 
-    def __init__(self, blocks: LocalBlocks) -> None:
+    def __init__(self, blocks: LocalBlocks, may_grow: MayGrow) -> None:
+        self._may_grow = may_grow
         self._blocks = blocks
         self._versions: OrderedDict[int, _Version] = OrderedDict()
         blocks.open_outgrown = self.open_reader
@@ -183,7 +187,7 @@ class Extensions:
         with closing(reader):
             if reader.length_bytes != length_bytes:
                 raise BlockDoesNotExist(f"Block {source.block_id} has {reader.length_bytes} bytes, not {length_bytes}.")
-            if length_bytes > COPIED_BYTES_MAX:
+            if length_bytes > COPIED_BYTES_MAX and await self._may_grow():
                 await blocks.reserve_in(location, session, {new_id: length_bytes + len(more)})
                 try:
                     if await blocks.disk(location).change(_grow, blocks.files, reader, new_id, more):

@@ -5,6 +5,9 @@ another name or address keep its id, so that masters do not also list the old on
 was copied and the original worker is still alive, the copy gets its own id.
 
 A directory that is no longer configured but still has blocks is reported, since its space is wasted.
+
+Workers before 0.4 delete a block whose file has grown (`extensions`), and ignore the number of the format. But they
+show the stored id of the cluster to a master before they delete anything. So it gets a suffix that masters refuse.
 """
 
 from __future__ import annotations
@@ -13,10 +16,12 @@ import json
 import logging
 import os
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from pyalluxio.wire.server.own_cluster import HEADER
+from pyalluxio.errors import Unavailable
+from pyalluxio.wire.server.own_cluster import HEADER, WITH_GROWN_FILES
 from pyalluxio.worker.disk.blocks import FORMAT, IDENTITY_FILE
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.tier_config import TierDirectory
@@ -39,6 +44,8 @@ class Identity:
         self._directories = {directory.path: directory.spec.tier_alias for directory in directories}
         self.worker_id = 0  # 0: unknown
         self.cluster_id = ""  # "": unknown, as from official masters
+        self._has_grown_files = False
+        self._are_older_locked_out = False  # by this process, on all disks
         self._earlier: dict[str, str] = {}  # path -> tier alias
         self._left: dict[str, str] = {}  # those of the earlier ones that still have blocks
         for path in self._directories:
@@ -59,7 +66,8 @@ class Identity:
         if self.worker_id and worker_id != self.worker_id:
             log.warning("%s belongs to worker %d, earlier directories to worker %d", file, worker_id, self.worker_id)
         self.worker_id = self.worker_id or worker_id
-        self.cluster_id = self.cluster_id or cluster_id
+        self.cluster_id = self.cluster_id or cluster_id.removesuffix(WITH_GROWN_FILES)
+        self._has_grown_files |= cluster_id.endswith(WITH_GROWN_FILES)
         self._earlier |= earlier
 
     def abandoned(self) -> dict[str, list[str]]:
@@ -85,21 +93,41 @@ class Identity:
 
         post  runs a function on the disk of a path; by default at once
         """
+        if cluster_id and cluster_id != self.cluster_id:  # only empty disks can join another cluster
+            self._has_grown_files = self._are_older_locked_out = False
         self.worker_id, self.cluster_id = worker_id, cluster_id or self.cluster_id
-        directories = {**self._left, **self._directories}
-        facts = {"format": FORMAT, "workerId": worker_id, "clusterId": self.cluster_id, "directories": directories}
-        text = json.dumps(facts, indent=1)
         for path in self._directories:
-            post(path, partial(_write, path, text))
+            post(path, partial(_write_if_possible, path, self._text()))
+
+    async def lock_out_older(self, blocks: LocalBlocks) -> bool:
+        """Keep workers before 0.4 from starting with these directories; return whether every disk has that record."""
+        if self.cluster_id and not self._are_older_locked_out:
+            self._has_grown_files = True
+            with suppress(OSError, UnicodeError, Unavailable):  # `storage_check` reports a failing disk
+                for disk in map(blocks.disk, blocks.store.locations):
+                    if disk.is_usable:
+                        await disk.change(_write, disk.path, self._text())
+                self._are_older_locked_out = True
+        return self._are_older_locked_out
+
+    def _text(self) -> str:
+        cluster_id = self.cluster_id + (WITH_GROWN_FILES if self._has_grown_files else "")
+        directories = {**self._left, **self._directories}
+        facts = {"format": FORMAT, "workerId": self.worker_id, "clusterId": cluster_id, "directories": directories}
+        return json.dumps(facts, indent=1)
 
 
 def _write(path: str, text: str) -> None:
     file = Path(path, IDENTITY_FILE)
+    if not file.exists() or file.read_text() != text:
+        fresh = file.with_name(f"{IDENTITY_FILE}.new")
+        fresh.write_text(text)
+        fresh.replace(file)
+
+
+def _write_if_possible(path: str, text: str) -> None:
     try:
-        if not file.exists() or file.read_text() != text:
-            fresh = file.with_name(f"{IDENTITY_FILE}.new")
-            fresh.write_text(text)
-            fresh.replace(file)
+        _write(path, text)
     except (OSError, UnicodeError) as error:
         log.warning("Cannot store in %s which worker the disk belongs to: %s", path, error)
 

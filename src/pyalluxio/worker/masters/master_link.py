@@ -64,6 +64,7 @@ class MasterLink(ReportCalls):
     def __init__(self, finder: LeaderFinder, options: ChannelOptions, policy: RetryPolicy | None = None) -> None:
         self.finder = finder
         self.poll_factor = 1.0  # see `wire/pace.py`
+        self.may_grow_files = False  # as the leader has answered the last commit
         self._options = options
         self._policy = policy or RetryPolicy()
         self._channel: Channel | None = None
@@ -205,7 +206,9 @@ class MasterLink(ReportCalls):
             needsFile=needs_file or None,
             moreBlockIds=more_ids,
         )
-        return bool((await self.call(method(BLOCKS, "CommitBlock"), request)).tookMoreBlocks)
+        reply = await self.call(method(BLOCKS, "CommitBlock"), request)
+        self.may_grow_files = reply.mayGrowFiles
+        return bool(reply.tookMoreBlocks)
 
     async def workers_in_service(self) -> set[int]:
         """Return the ids of the workers that may get new blocks."""
@@ -305,6 +308,7 @@ class MasterLink(ReportCalls):
                 persistedFileFingerprints=list(persisted.values()),
                 failedFiles=list(failed),
                 failures=list(failed.values()),
+                keepsEncryption=True,
             ),
         )
         reply = await self.once(method(FILES, "FileSystemHeartbeat"), request, timeout_s)

@@ -149,7 +149,7 @@ class Publication:
         if (target := self._target) is not None:
             more |= {"targetUfsPath": target.ufs_path, "onlyNew": target.only_new, "ifFileId": target.if_file_id}
         options = publication_pb2.Step(
-            kind=kind, ufsPath=self._ufs_path, fileId=self._file_id, number=self._number, **more
+            kind=kind, ufsPath=self._ufs_path, fileId=self._file_id, number=self._number, keepsEncryption=True, **more
         )
         return await _send(self._ask_master, self._mount_id, options)
 
