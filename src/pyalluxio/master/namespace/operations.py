@@ -73,7 +73,7 @@ from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
 from pyalluxio.master.state.mount_table import MountInfo, is_local, normalise_uri
-from pyalluxio.master.state.tx import INODES, Store
+from pyalluxio.master.state.tx import INODES, WRITERS, Store
 from pyalluxio.path import has_prefix, is_temporary
 from pyalluxio.ufs.registry import use_of_server_rights
 from pyalluxio.wire.auth.groups import GroupMapping
@@ -257,6 +257,11 @@ class FileSystemMaster:
     def mount_by_id(self, mount_id: int) -> MountInfo | None:
         with self._store.read() as tx:
             return self.read_context(tx).mounts.by_id(mount_id)
+
+    def has_session(self, file_id: int) -> bool:
+        """Return whether a session is writing a file; also after the leadership, for a call that was committed."""
+        with self._store.read() as tx:
+            return tx.get(WRITERS, file_id) is not None
 
     def _parents_of(self, path: str) -> tuple[MakeDirectory, ...]:
         with self._store.read() as tx:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from pyalluxio import path as paths
-from pyalluxio.errors import FileReplaced
+from pyalluxio.errors import FileReplaced, NotLeader
 from pyalluxio.master.namespace.calls import replaced_permissions
 from pyalluxio.master.namespace.freshness.path_times import Descendants
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -56,7 +58,7 @@ async def rename(
         await metadata.resync(request.path)
         is_known_version = await master.change(user, request)
     metadata.moved(request.path, request.new_path, is_known_version=bool(is_known_version))
-    with master.view() as context:
+    with suppress(NotLeader), master.view() as context:
         if is_bucket(context.mounts.mount_of(request.new_path).ufs_uri):
             master.costly_writes.renamed(request.path, request.new_path, master.clock.monotonic_s())
 

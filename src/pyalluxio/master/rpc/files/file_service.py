@@ -66,7 +66,7 @@ from pyalluxio.master.rpc.files.writers import Writers
 from pyalluxio.master.sessions.sessions import Sessions
 from pyalluxio.master.state import features
 from pyalluxio.master.state.inode_tree import inode_at, lookup
-from pyalluxio.master.state.tx import INODES, WRITERS
+from pyalluxio.master.state.tx import INODES
 from pyalluxio.passwords import shown_uri
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
 from pyalluxio.wire.server.handlers import Call
@@ -162,9 +162,7 @@ class FileSystemMasterClientService(ReadCalls, AttributeCalls, MountCalls, JobCa
             reply.knowsIfFileId = True
         if not reply.isDeferred:
             self._writers.created(reply.fileInfo.path, call)
-            with self._master.view() as context:  # a repeated call may have created it at a lower feature level
-                has_session = context.tx.get(WRITERS, reply.fileInfo.fileId) is not None
-            if has_session:
+            if self._master.has_session(reply.fileInfo.fileId):  # a repeated call may be from a lower feature level
                 reply.sessionRenewalMs = self._sessions.renewal_ms
             else:
                 self._sessions.leftovers.add(reply.fileInfo.fileId)
