@@ -6,7 +6,7 @@ from typing import Any
 
 from fsspec.asyn import AbstractAsyncStreamedFile, AsyncFileSystem
 
-from pyalluxio.client.append.files import PendingBytes
+from pyalluxio.client.append.files import AppendingFile, PendingBytes
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.fsspec.details import details_of
@@ -69,8 +69,9 @@ class AsyncAppendingFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
 
     closed: bool
 
-    def __init__(self, fs: AsyncFileSystem, path: str, pending: PendingBytes) -> None:
-        super().__init__(fs, path, "ab")
+    def __init__(self, fs: AsyncFileSystem, log: AppendingFile, pending: PendingBytes) -> None:
+        super().__init__(fs, log.path, "ab")
+        self._log = log  # flushes `pending` on fsspec's own loop if this file is never closed
         self._pending, self.loc = pending, pending.position
 
     async def write(self, data: Any) -> int:
@@ -92,7 +93,7 @@ class AsyncAppendingFile(AbstractAsyncStreamedFile):  # type: ignore[misc]
     async def discard(self) -> None:
         """Drop what was written since the last `flush`."""
         self.closed = True
-        self._pending.discard()
+        self._log.cancel()
 
     def __del__(self) -> None:
         return  # the loop may have ended

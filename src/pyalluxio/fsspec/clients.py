@@ -16,6 +16,7 @@ from weakref import WeakSet
 
 from pyalluxio import conf
 from pyalluxio.client import AsyncFileSystem
+from pyalluxio.client.append.files import flush_unclosed
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.conf.addresses import master_rpc_addresses
 from pyalluxio.errors import AlluxioError
@@ -31,6 +32,7 @@ at_fork(after_in_child=_CLOSING.clear)
 
 @atexit.register
 def _close_all() -> None:
+    flush_unclosed()
     for clients in list(_ALL):
         clients.close_soon()
     concurrent.futures.wait(_CLOSING.copy(), CLOSE_TIMEOUT_S)

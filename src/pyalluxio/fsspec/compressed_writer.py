@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import os
 from typing import TYPE_CHECKING, Any, Self
 
 from fsspec.compression import compr
@@ -25,6 +26,7 @@ class CompressedWriter(io.BufferedIOBase):
     def __init__(self, file: AlluxioFile, compressor: Any) -> None:
         self._file = file
         self._compressor = compressor
+        self._process_id = os.getpid()
 
     def writable(self) -> bool:
         return True
@@ -60,6 +62,8 @@ class CompressedWriter(io.BufferedIOBase):
     def __del__(self) -> None:
         if not self.closed:
             self._end_compressor()
+            if self._file.mode == "ab" and self._process_id != os.getpid():
+                self._file.discard()  # the parent appends these bytes
             self._file.__del__()
 
     def _end_compressor(self) -> None:

@@ -555,13 +555,18 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         _require_mode(path, mode)
         options = options and without_text_options(options)
         if mode == "ab":
-            append = self._appending(path, options)
-            return AppendingFile(path, append, lambda work: self.run(lambda: work), self.post, autocommit=autocommit)
+            return self._open_log(path, self._appending(path, options), autocommit=autocommit)
         if default_cache is not None:  # the name that s3fs has for it, and dask uses
             options.setdefault("cache_type", default_cache)
         return AlluxioFile(
             self, path, mode, block_size=block_size, autocommit=autocommit, cache_options=cache_options, **options
         )
+
+    def _open_log(self, path: str, append: Append, **options: Any) -> AppendingFile:
+        def loop() -> Any:
+            return self.loop if self.loop is not None and self.loop.is_running() else get_loop()
+
+        return AppendingFile(path, append, lambda work: self.run(lambda: work), loop, **options)
 
     def _appending(self, path: str, options: dict[str, Any]) -> Append:
         options = {"recursive": True} | {name: options[name] for name in options.keys() - {"cache_type", "size"}}
@@ -577,8 +582,8 @@ class AlluxioFileSystem(AsyncFileSystem):  # type: ignore[misc]
         _require_mode(path, mode)
         options = without_text_options(options)
         if mode == "ab":
-            await (pending := PendingBytes(self._appending(path, options))).open()
-            return AsyncAppendingFile(self, path, pending)
+            await (pending := PendingBytes(append := self._appending(path, options))).open()
+            return AsyncAppendingFile(self, self._open_log(path, append, opened=pending), pending)
         if mode == "rb":
             return AsyncAlluxioFile(self, path, mode, await self.open_reader(path, **options))
         options = {"recursive": True, **options, "overwrite": mode == "wb"}

@@ -6,9 +6,13 @@ import asyncio
 import contextlib
 import gc
 import gzip
+import io
+import logging.handlers
 import os
 import pickle
 import random
+import subprocess
+import sys
 import threading
 import uuid
 import weakref
@@ -27,6 +31,8 @@ from fsspec.asyn import get_loop, sync
 from fsspec.callbacks import Callback
 
 from pyalluxio import FileSystem
+from pyalluxio.client import AsyncFileSystem
+from pyalluxio.client.append import files
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, InvalidArgument, InvalidPath
 from pyalluxio.fsspec import AlluxioFileSystem, clients
 from tests.support.e2e import cluster, fsspec_model
@@ -268,6 +274,91 @@ def test_appended_text_is_one_text(fs: AlluxioFileSystem, folder: str, options: 
             file.write(line)
     with fs.open(f"{folder}/f", "rt", **options) as file:
         assert file.read() == "a\nb\n"
+
+
+UNCLOSED = """
+import asyncio, fsspec, io, os, sys
+from pyalluxio import FileSystem
+
+own, fs = FileSystem(properties=properties), fsspec.filesystem("alluxio", properties=properties)
+logs = [
+    own.open(f"{folder}/own", "a"),
+    io.TextIOWrapper(own.open(f"{folder}/wrapped", "ab")),
+    fs.open(f"{folder}/fsspec", "a"),
+    fs.open(f"{folder}/fsspec.gz", "at", compression="gzip"),
+    fsspec.open(f"alluxio://{folder}/url.gz", "at", compression="gzip", properties=properties).open(),
+]
+for log in logs:
+    log.write("parent")
+large = own.open(f"{folder}/large", "ab")
+large.write(bytes(9 << 20))
+if not os.fork():
+    logs[0].write("child")
+    logs[2].write("child")
+    del logs[3]
+    sys.exit()
+assert os.wait()[1] == 0
+
+async def write():
+    fs = fsspec.filesystem("alluxio", properties=properties, asynchronous=True)
+    logs.append(await fs.open_async(f"{folder}/async", "ab"))
+    await logs[-1].write(b"parent")
+
+asyncio.run(write())
+"""
+
+
+def test_unclosed_logs_are_flushed_once_at_exit(running: Cluster, fs: AlluxioFileSystem, folder: str) -> None:
+    """The last lines of a log were lost; a forked child must not repeat those of its parent."""
+    program = f"properties, folder = {dict(running.client)!r}, {folder!r}{UNCLOSED}"
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+    found = {Path(path).name: data for path, data in fs.cat(f"{folder}/*").items()}
+    assert len(found.pop("large")) == 9 << 20
+    assert [gzip.decompress(found.pop(name)) for name in ("fsspec.gz", "url.gz")] == [b"parent"] * 2
+    assert found == {"own": b"childparent", "fsspec": b"childparent", "wrapped": b"parent", "async": b"parent"}
+
+
+def test_a_log_is_flushed_when_it_or_its_client_goes(running: Cluster, fs: AlluxioFileSystem, folder: str) -> None:
+    path = f"{folder}/log"
+    with running.file_system() as own:
+        own.open(path, "a").write("1")
+        cycle: list[Any] = [fs.open(path, "a")]
+        cycle[0].write("2")
+        cycle.append(cycle)
+        del cycle
+        gc.collect()
+        assert fs.cat(path) == b"12"
+        wrapped = [io.TextIOWrapper(fs.open(path, "ab"))]
+        wrapped[0].write("3")
+        get_loop().call_soon_threadsafe(wrapped.clear)  # that thread cannot wait for itself
+        wait_until(lambda: fs.cat(path) == b"123", 30, "the flush")
+        (kept := own.open(path, "a")).write("4")
+    assert fs.cat(path) == b"1234"
+    kept.close()
+
+
+def test_the_last_flush_has_a_deadline(
+    fs: AlluxioFileSystem, folder: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    (log := fs.open(f"{folder}/log", "ab")).write(b"lost")
+    monkeypatch.setattr(files, "LAST_FLUSH_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(AsyncFileSystem, "append", lambda *_, **__: asyncio.Event().wait())
+    del log
+    assert "not stored within 0.1 s" in caplog.text
+
+
+def test_appended_text_tells_its_position(fs: AlluxioFileSystem, folder: str, tmp_path: Path) -> None:
+    """Writers of CSV ask whether the header is due, and `logging` whether to rotate."""
+    with fs.open(f"{folder}/log", "a", encoding="utf-8") as log:
+        assert (log.tell(), log.write("ä"), log.tell()) == (0, 1, 2)
+        with pytest.raises(io.UnsupportedOperation, match="at its end"):
+            log.seek(0)
+        handler = logging.handlers.RotatingFileHandler(tmp_path / "unused", maxBytes=5, delay=True)
+        handler.setStream(log)
+        assert [handler.shouldRollover(logging.makeLogRecord({"msg": text})) for text in ("a", "ab")] == [False, True]
+        handler.close()
+    with fsspec.core.OpenFile(fs, f"{folder}/log", "a") as log:
+        assert log.tell() == 2
 
 
 def test_a_busy_log_is_read_and_persisted_to_a_folder(running: Cluster, fs: AlluxioFileSystem, folder: str) -> None:

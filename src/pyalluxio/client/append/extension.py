@@ -32,6 +32,7 @@ from pyalluxio.wire.blocks.checksums import crc32c
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS
 from pyalluxio.wire.gen.block_link_pb2 import ExtendBlocksRequest
 from pyalluxio.wire.methods import method
+from pyalluxio.wire.threads import in_thread
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress, WorkerInfo
@@ -59,7 +60,7 @@ class NewBytes:
         if self._file is None:
             return self._view[offset : offset + count]
         self._file.seek(self._start + offset)
-        data = await asyncio.to_thread(self._file.read, count)
+        data = await in_thread(self._file.read, count)
         if len(data) != count:
             raise InvalidArgument(f"The file to append had {self.length} bytes, and now ends at {offset + len(data)}.")
         return memoryview(data)

@@ -1,9 +1,16 @@
-"""A file that a synchronous program has opened in mode `ab`, with the Python client or with fsspec."""
+"""A file that a synchronous program has opened in mode `ab`, with the Python client or with fsspec.
+
+Like a local file, it is flushed when it is freed and when the program ends. So its bytes belong to an `_OpenLog`,
+which outlives it.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import codecs
+import concurrent.futures
 import contextlib
+import gc
 import io
 import logging
 import os
@@ -11,12 +18,14 @@ import secrets
 import sys
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Coroutine
 from typing import IO, TYPE_CHECKING, Any
 
 from pyalluxio.client.append.marks import NUMBER_BITS, Mark
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import AlluxioError
+from pyalluxio.portable import at_fork
 
 if TYPE_CHECKING:
     from pyalluxio.client.append.appender import Appended
@@ -24,8 +33,13 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 IN_MEMORY_BYTES_MAX = 8 << 20  # more wait in a temporary file
+LAST_FLUSH_TIMEOUT_S = 30.0  # for all files that are flushed together because they were not closed
+# The attributes in which text files, buffers and compressors keep the file below them.
+_BELOW = ("_file", "buffer", "raw", "fileobj", "_fp")
+_LAYERS_MAX = 8
 
 Append = Callable[..., Coroutine[Any, Any, "Appended"]]  # `AsyncFileSystem.append` with its path and options
+Loop = Callable[[], asyncio.AbstractEventLoop]  # returns the client's, which another thread of this process runs
 
 
 class PendingBytes:
@@ -74,13 +88,104 @@ class PendingBytes:
         self._written = self._flushed = None
 
 
+class _OpenLog:
+    """What one process has of an open file."""
+
+    def __init__(self, name: str, pending: PendingBytes, owner: object, loop: Loop) -> None:
+        self.name, self.pending, self.owner, self._loop = name, pending, owner, loop
+        self.process_id, self.lock = os.getpid(), threading.RLock()
+        self.is_collecting = False  # its wrappers are being flushed, which must not wait for the cluster
+        self._last_flush: concurrent.futures.Future[None] | None = None
+
+    def finish(self, deadline_s: float) -> None:
+        """Append the rest until a time of `time.monotonic`, or log that it is lost."""
+        try:
+            if not self.lock.acquire(timeout=max(0.0, deadline_s - time.monotonic())):
+                raise TimeoutError
+            try:
+                self._flush_on_loop(max(0.0, deadline_s - time.monotonic()))
+            finally:
+                self.lock.release()
+        except (AlluxioError, OSError, RuntimeError, concurrent.futures.CancelledError) as error:
+            self._give_up(error)
+
+    def _flush_on_loop(self, timeout_s: float) -> None:
+        if not self.pending:
+            _OPEN.pop(self, None)
+            return
+        _require_threads()
+        loop = self._loop()
+        if self._last_flush is None or self._last_flush.done():
+            self._last_flush = asyncio.run_coroutine_threadsafe(self._flush(timeout_s), loop)
+        if asyncio._get_running_loop() is not loop:  # the collector may run on that thread, too
+            self._last_flush.result(timeout_s + 1)
+
+    async def _flush(self, timeout_s: float) -> None:
+        try:
+            async with asyncio.timeout(timeout_s):
+                await self.pending.flush()
+            _OPEN.pop(self, None)
+        except Exception as error:  # perhaps nobody waits for it
+            self.pending.discard()
+            self._give_up(error)
+
+    def _give_up(self, error: BaseException) -> None:
+        _OPEN.pop(self, None)
+        why = str(error) or f"They were not stored within {LAST_FLUSH_TIMEOUT_S:g} s."
+        log.error("%s was not closed, and its last bytes may be lost. Use a `with` block. %s", self.name, why)
+
+
+_OPEN: dict[_OpenLog, None] = {}  # in the order of opening
+at_fork(after_in_child=_OPEN.clear)
+
+
+def flush_unclosed(owner: object = None) -> None:
+    """Flush the files of a file system that is about to be closed; by default all, since the program ends."""
+    logs = [each for each in list(_OPEN) if owner is None or each.owner is owner]
+    if logs:
+        _empty_wrappers(set(logs))
+    deadline_s = time.monotonic() + LAST_FLUSH_TIMEOUT_S
+    for each in logs:
+        each.finish(deadline_s)
+
+
+def _empty_wrappers(logs: set[_OpenLog]) -> None:
+    """Collect what text files and compressors hold for these files; Python would do that after the client has ended.
+
+    `fsspec.open` and programs add such wrappers without telling the file, so only the collector knows them. In a forked
+    child, those of an inherited file may hold the parent's bytes, and are left alone.
+    """
+    found: list[tuple[int, Any, _OpenLog]] = []
+    for wrapper in gc.get_objects():
+        if io.IOBase.__base__ in type.__getattribute__(type(wrapper), "__mro__"):
+            with contextlib.suppress(Exception):  # it may be any library's file, in any state
+                below = wrapper
+                for depth in range(_LAYERS_MAX):
+                    below = next(getattr(below, name) for name in _BELOW if hasattr(below, name))
+                    if isinstance(below, AppendingFile) and below._opened in logs:
+                        found.append((depth, wrapper, below._opened))
+    # The outermost first. A text file stays open, since `logging` flushes it later; a compressor has to write its end.
+    for _, wrapper, each in sorted(found, key=lambda one: -one[0]):
+        each.is_collecting = True
+        with contextlib.suppress(OSError, RuntimeError, ValueError):  # it is closed already
+            (wrapper.flush if isinstance(wrapper, io.TextIOBase | io.BufferedWriter) else wrapper.close)()
+        each.is_collecting = False
+
+
+def _require_threads() -> None:
+    if sys.is_finalizing():
+        raise RuntimeError("Nothing can be appended while Python shuts down.")
+
+
 @end_at_caller
 class AppendingFile(io.BufferedIOBase):
     """Each `flush`, and `close`, adds the bytes since the last one to the end of the file, in one piece.
 
     Like a local log, and unlike a new file, it keeps what was written before an exception.
 
-    run, post   run a coroutine on the client's event loop, and wait for it or not
+    run  runs a coroutine on the client's event loop, and waits for it
+    owner  its file system, for `flush_unclosed`
+    opened  its bytes, if the caller has opened the file already
     autocommit  False in a transaction of fsspec: nothing is appended before `commit`
     """
 
@@ -91,69 +196,93 @@ class AppendingFile(io.BufferedIOBase):
         path: str,
         append: Append,
         run: Callable[[Coroutine[Any, Any, None]], None],
-        post: Callable[[Coroutine[Any, Any, None]], None],
+        loop: Loop,
         *,
+        owner: object = None,
+        opened: PendingBytes | None = None,
         autocommit: bool = True,
     ) -> None:
         self.name = self.path = path
         self.autocommit = autocommit
-        self._append, self._run, self._post = append, run, post
-        self._pending, self._process_id, self._lock = PendingBytes(append), os.getpid(), threading.RLock()
+        self._append, self._run, self._loop = append, run, loop
+        self._log = self._opened = _OpenLog(path, PendingBytes(append) if opened is None else opened, owner, loop)
         if autocommit:
-            run(self._pending.open())
+            if opened is None:
+                run(self._log.pending.open())
+            _OPEN[self._log] = None
 
-    def _own(self) -> PendingBytes:
+    def _own(self) -> _OpenLog:
         """Return this process's bytes. A forked child is a writer of its own, and leaves the others to its parent."""
-        if self._process_id != os.getpid():
-            self._pending, self._process_id, self._lock = PendingBytes(self._append), os.getpid(), threading.RLock()
-        return self._pending
+        if (inherited := self._log).process_id != os.getpid():
+            self._log = _OpenLog(self.name, PendingBytes(self._append), inherited.owner, self._loop)
+            self._log.pending.position = inherited.pending.position
+            if self.autocommit:
+                _OPEN[self._log] = None
+        return self._log
 
     def writable(self) -> bool:
         return True
 
+    def seekable(self) -> bool:
+        return True  # or a text file around it would refuse `tell`
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        """Stay at the end, as `seek(0, io.SEEK_END)` asks; any other position is refused."""
+        if offset or whence not in (io.SEEK_CUR, io.SEEK_END):
+            raise io.UnsupportedOperation(f"{self.name} is open for appending, and can only be written at its end.")
+        return self.tell()
+
     def tell(self) -> int:
-        return self._own().position
+        return self._own().pending.position
 
     def write(self, data: Any) -> int:
         if self.closed:
             raise ValueError(f"{self.name} cannot be written: it is closed.")
-        pending = self._own()
-        with self._lock:
-            return pending.write(data)
+        own = self._own()
+        with own.lock:
+            return own.pending.write(data)
 
     def flush(self, force: bool = False) -> None:
         """Append what was written. After an error, the next call tries the same bytes again."""
-        if self.autocommit:
+        if self.autocommit and not self._is_left_to_finish():
             self.commit()
+
+    def _is_left_to_finish(self) -> bool:
+        """Return whether a wrapper calls that cannot wait: at the end, or as the client's own thread frees it."""
+        own, running = self._own(), asyncio._get_running_loop()
+        return own.is_collecting or (running is not None and bool(own.pending) and running is self._loop())
 
     def commit(self) -> None:
         """Append what was written, also in a transaction."""
-        pending = self._own()
-        with self._lock:
-            if pending:
-                self._run(pending.flush())
+        own = self._own()
+        with own.lock:
+            if own.pending:
+                _require_threads()
+                self._run(own.pending.flush())
 
     def cancel(self) -> None:
         """Discard what was written since the last `flush`, and close the file."""
-        self._own().discard()
+        self._own().pending.discard()
         self.close()
 
     discard = cancel
 
     def close(self) -> None:
+        if self.closed:
+            return
+        own = self._own()
         try:
             super().close()
         finally:
-            if self.autocommit:
-                self._own().discard()
+            if self.autocommit and not self._is_left_to_finish():
+                own.pending.discard()
+                _OPEN.pop(own, None)
+            elif not own.is_collecting:
+                self.__del__()
 
     def __del__(self) -> None:
-        # The collector may run on the client's own thread, which cannot wait for itself.
-        if self.autocommit and (pending := self._own()):
-            log.warning("%s was not closed, so its last bytes may be late or lost. Use a `with` block.", self.name)
-            if not sys.is_finalizing():
-                with contextlib.suppress(AlluxioError, RuntimeError):
-                    self._post(pending.flush())
+        if self.autocommit:
+            self._own().finish(time.monotonic() + LAST_FLUSH_TIMEOUT_S)
 
 
 class AppendedText(io.TextIOWrapper):
@@ -167,6 +296,9 @@ class AppendedText(io.TextIOWrapper):
         super().__init__(file, unmarked or encoding, errors, newline, write_through=True)
         if unmarked and not file.tell():
             self.write("\ufeff")
+
+    def tell(self) -> int:
+        return self.buffer.tell()  # Python would flush first, which costs an append
 
     def __del__(self) -> None:
         return  # Python would flush and close here; the file below has all bytes, and does that safely

@@ -11,6 +11,7 @@ Any thread may call. It reads cached bytes itself; one event loop on its own thr
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import contextlib
 import io
@@ -23,7 +24,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSp
 from pyalluxio.client.admin.auth import Auth
 from pyalluxio.client.admin.jobs import Jobs
 from pyalluxio.client.admin.quotas import Quotas
-from pyalluxio.client.append.files import AppendedText, AppendingFile
+from pyalluxio.client.append.files import AppendedText, AppendingFile, flush_unclosed
 from pyalluxio.client.blocking.blocking_files import (
     BufferedFile,
     FileReader,
@@ -32,10 +33,11 @@ from pyalluxio.client.blocking.blocking_files import (
     WritableFile,
     open_mode,
 )
-from pyalluxio.client.blocking.session import Session
+from pyalluxio.client.blocking.session import Session, SharedLoop
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.path_calls import StrPath
 from pyalluxio.client.tracebacks import end_at_caller
+from pyalluxio.errors import InvalidArgument
 from pyalluxio.portable import at_fork
 from pyalluxio.wire.client import grpc_after_fork
 
@@ -114,6 +116,7 @@ _OPEN: weakref.WeakSet[FileSystem] = weakref.WeakSet()
 
 @atexit.register
 def _close_all() -> None:
+    flush_unclosed()
     for one in list(_OPEN):
         one.close()
 
@@ -216,7 +219,8 @@ class FileSystem:
         return f"{type(self).__name__}({target!r})"
 
     def close(self) -> None:
-        """Close all connections. Open files fail, and unfinished ones are discarded."""
+        """Close all connections. Logs are flushed, open files fail, and unfinished ones are discarded."""
+        flush_unclosed(self)
         connection = self._connection
         if connection is not None and not connection.session.is_ended:
             try:
@@ -392,10 +396,16 @@ class FileSystem:
         def run(work: Coroutine[Any, Any, None]) -> None:
             self._connected()[0].run(work)
 
+        def loop() -> asyncio.AbstractEventLoop:
+            self._connected()  # a forked child cannot do that on the loop
+            return SharedLoop.shared().loop
+
         async def append(data: Any, **options: Any) -> Any:
+            if self._session.is_ended:
+                raise InvalidArgument("This file system is closed.")
             return await self._core.append(path, data, **wanted, **options)
 
-        return AppendingFile(os.fspath(path), append, run, self._session.post)
+        return AppendingFile(os.fspath(path), append, run, loop, owner=self)
 
     def open_file(self, path: StrPath, **wanted: Any) -> FileReader:
         """Open a file for reading without a buffer; it has `pread` for positioned reads by many threads."""

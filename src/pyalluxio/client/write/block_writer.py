@@ -25,6 +25,7 @@ from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2, version_pb2
 from pyalluxio.wire.methods import method
 from pyalluxio.wire.server import version_service
+from pyalluxio.wire.threads import in_thread
 
 if TYPE_CHECKING:
     from pyalluxio.wire.links.link_stream import LinkStream
@@ -381,7 +382,7 @@ class LocalBlockWriter:
                 if len(data) <= INLINE_BYTES_MAX:
                     self._write_all(data)
                 else:
-                    await asyncio.to_thread(self._write_all, data)
+                    await in_thread(self._write_all, data)
                 break
             except DiskFull:
                 if not attempts_left:
@@ -395,7 +396,7 @@ class LocalBlockWriter:
             count = min(RESERVE_MORE_BYTES_MAX, self.position - writer.position)
             pread = os.pread if self._checksums is None else self._checksums.pread
             try:
-                data = await asyncio.to_thread(pread, self._descriptor, count, writer.position)
+                data = await in_thread(pread, self._descriptor, count, writer.position)
             except OSError as error:
                 raise Unavailable(f"Cannot read block {self._request.block_id} again: {error.strerror}.") from error
             if not data:
