@@ -509,3 +509,14 @@ async def test_metadata_names_are_signed_in_the_order_of_azure(azure: AzureServe
     await store.write(f"{root}/f", b"data", CreateOptions(xattr=as_xattr(attributes)))
     assert await store.read(f"{root}/f", 0, 4) == b"data"
     await store.close()
+
+
+@pytest.mark.parametrize("length", [4, PART_BYTES + 1])
+async def test_an_append_keeps_the_scope(azure: AzureServer, odd: OddService, container: str, length: int) -> None:
+    """The old bytes would get the container's key."""
+    odd.answer(is_look, Answer(OK, headers={uploads.SCOPE: "payroll"}))
+    store = ufs.open(f"abfs://{container}@{HOST}", azure.options_at(odd.endpoint))
+    writer = await store.create("/new", CreateOptions(extended_hash=""))
+    await writer.write(bytes(length))
+    await writer.close()
+    assert {each.headers.get(uploads.SCOPE) for each in odd.seen(lambda one: one.method == "PUT")} == {"payroll"}

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import functools
+import hashlib
 import json
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -28,8 +29,10 @@ from tests.support.storage.odd_service import Answer, OddService, Request, odd_s
 from tests.support.storage.s3_server import KEY_ID, SECRET, S3Server
 
 from pyalluxio import ufs
-from pyalluxio.errors import StorageMisconfigured, UfsError, UfsFileDoesNotExist
-from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, Ufs
+from pyalluxio.errors import StorageMisconfigured, StorageRefused, UfsError, UfsFileDoesNotExist
+from pyalluxio.ufs import ABSENT, Condition, ConditionFailed, CreateOptions, Ufs
+from pyalluxio.ufs.attributes import Attributes, as_xattr
+from pyalluxio.ufs.gcs.requests import KMS_KEY
 from pyalluxio.ufs.objects import tokens
 from pyalluxio.ufs.objects.obstore_objects import PART_BYTES
 from pyalluxio.wire.blocks.checksums import crc32c
@@ -292,3 +295,42 @@ async def test_a_load_balancer_is_not_an_empty_bucket(
     for call in (store.status, store.list):
         with pytest.raises(UfsError):
             await call("/d")
+
+
+def with_kms_key(request: Request, answer: Answer) -> Answer:
+    key, md5 = "own" if request.path.endswith("/log") else "default", base64.b64encode(hashlib.md5(b"old+").digest())
+    more = {KMS_KEY: f"{key}/cryptoKeyVersions/1", "x-goog-hash": f"md5={md5.decode()}"}
+    return replace(answer, headers={**answer.headers, **more})
+
+
+@pytest.mark.parametrize("lost_replies", [0, 1])
+async def test_an_append_keeps_the_key(
+    s3: S3Server, odd: OddService, options: dict[str, str], lost_replies: int
+) -> None:
+    """The old bytes became readable without it."""
+    s3.put(bucket := s3.new_bucket(), "log", b"old")
+    odd.change(lambda one: one.method == "HEAD", with_kms_key)
+    odd.change(lambda one: one.method == "PUT", lambda *_: Answer(503), times=lost_replies)
+    store = ufs.open(f"gs://{bucket}", options | {"fs.gs.storage.root.url": odd.endpoint})
+    xattr = as_xattr(Attributes({"content-type": "text/csv"}, {"team": "a"}))
+    writer = await store.create("/log", CreateOptions(xattr=xattr, extended_hash=""))
+    await writer.write(b"old+")
+    with pytest.raises(ConditionFailed):
+        await writer.close(condition=Condition("another"))
+    assert await writer.close(condition=Condition(hashlib.md5(b"old").hexdigest())) == hashlib.md5(b"old+").hexdigest()
+    assert {each.headers[KMS_KEY] for each in odd.seen(lambda one: one.method == "PUT")} == {"own"}
+    found = s3.client.get_object(Bucket=bucket, Key="log")
+    assert (found["Body"].read(), found["ContentType"], found["Metadata"]) == (b"old+", "text/csv", {"team": "a"})
+
+
+async def test_with_access_keys_an_append_needs_the_default_key(s3: S3Server) -> None:
+    s3.put(bucket := s3.new_bucket(), "log")
+    s3.put(bucket, "usual")
+    with odd_service(s3.endpoint) as odd:
+        odd.change(lambda one: one.method == "HEAD", with_kms_key)
+        keys = {"fs.gcs.accessKeyId": KEY_ID, "fs.gcs.secretAccessKey": SECRET}
+        store = ufs.open(f"gs://{bucket}", keys | {"fs.gs.storage.root.url": odd.endpoint})
+        await (await store.create("/usual", CreateOptions(extended_hash=""))).abort()
+        with pytest.raises(StorageRefused, match="would drop its KMS key"):
+            await store.create("/log", CreateOptions(extended_hash=""))
+    assert s3.keys(bucket) == ["log", "usual"]

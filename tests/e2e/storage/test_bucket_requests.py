@@ -463,3 +463,22 @@ def test_an_append_with_a_lost_reply_is_recognized_without_its_etag(front: Front
             log.flush()
     assert front.content("log")[len(content) :] == b"more"
     assert fs.get_status(path).length == len(content) + 4
+
+
+@pytest.mark.parametrize("is_described", [False, True])
+def test_an_append_fails_if_the_attributes_cannot_be_read(front: Front, is_described: bool) -> None:
+    """It was accepted for a cached file, and its upload then dropped them."""
+    fs, path, place = front.fs, f"/{front.name}/log", {"Bucket": front.name, "Key": "log"}
+    front.service.client.put_object(**place, Body=b"old", ContentType="text/csv")
+    fs.list_status(f"/{front.name}", sync_interval_ms=0)
+    wait_until(lambda: fs.read_bytes(path) and fs.get_status(path).blocks[0].locations, 30, "the cached block")
+    if is_described:
+        fs.get_object_status(path)
+    failing = {("HEAD", path)}
+    front.recorder.answer(lambda request: (request.method, request.path) in failing, Answer(403))
+    with pytest.raises(AlluxioError):
+        fs.append(path, b"refused", write_type="ASYNC_THROUGH")
+    failing.clear()
+    fs.append(path, b"+", write_type="ASYNC_THROUGH")
+    fs.persist(path, wait_s=60)
+    assert (front.content("log"), front.service.client.head_object(**place)["ContentType"]) == (b"old+", "text/csv")

@@ -34,7 +34,7 @@ from pyalluxio.errors import (
     NotFound,
 )
 from pyalluxio.retry import now_s
-from pyalluxio.ufs.attributes import AS_OF, TAGS
+from pyalluxio.ufs.attributes import AS_OF, WRITTEN
 
 if TYPE_CHECKING:
     from pyalluxio.client.file_info import FileInfo, WorkerAddress
@@ -149,13 +149,16 @@ class Appender:
             self._permitted = permissions
 
     async def _with_attributes(self, old: FileInfo) -> FileInfo:
-        """Add the content type, user metadata and tags of an object to its status, before its first append."""
-        if not old.is_persisted or old.origin_id != old.stable_id:
+        """Add the content type, user metadata and tags of an object to its status, before its first append.
+
+        That fails while the bucket is down, unless the cluster has written them: the next upload would drop them.
+        """
+        if not old.is_persisted or old.origin_id != old.stable_id or old.xattr.get(AS_OF) == WRITTEN:
             return old
+        options = request_options.get_status(self._fs._defaults_at(old.path))
+        options.withObjectAttributes = options.withObjectTags = options.needsObjectAttributes = True
         with suppress(NotFound):  # the attempt finds that out
-            found = await self._fs.get_object_status(old.path)
-            if found.xattr.get(AS_OF, b"").isdigit() and TAGS not in found.xattr:  # not every service announces them
-                found = await self._fs.get_object_status(old.path, with_tags=True)
+            found = await self._fs._master.get_status(old.path, options)
             if found.file_id == old.file_id:
                 return found
         return old

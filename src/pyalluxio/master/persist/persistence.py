@@ -166,6 +166,7 @@ class Persistence:
         self._write = write
         self._queue = PersistQueue(wait_ms_max)
         self._asked_ms: dict[int, int] = {}
+        self._dropping_keys: set[int] = set()  # workers before 0.4, which store a grown file without its object's key
         self._registration_count = registration_count
         self._is_stored = is_stored
         self._reported: set[int] = set()  # files that wait for blocks that no worker has
@@ -443,7 +444,12 @@ class Persistence:
     # --- workers ---------------------------------------------------------------------------------------------------
 
     async def heartbeat(
-        self, worker_id: int, persisted: Mapping[int, str | None], failed: Mapping[int, str] = _NO_FAILURES
+        self,
+        worker_id: int,
+        persisted: Mapping[int, str | None],
+        failed: Mapping[int, str] = _NO_FAILURES,
+        *,
+        keeps_encryption: bool = True,
     ) -> list[Order]:
         """Record the files that a worker has written or failed to write; return those to write next."""
         for file_id, why in failed.items():
@@ -458,6 +464,7 @@ class Persistence:
             await self._publish_all(persisted)
         now_ms = self._now_ms()
         self._asked_ms[worker_id] = now_ms
+        (self._dropping_keys.discard if keeps_encryption else self._dropping_keys.add)(worker_id)
         registrations = self._registration_count(worker_id)
         if self._registrations.get(worker_id) != registrations:
             self._registrations[worker_id] = registrations
@@ -471,10 +478,10 @@ class Persistence:
 
             def wants(file_id: int) -> int | None:
                 inode = self._waiting(context.tx.get(INODES, file_id), file_id)
-                if inode is None or not inode.block_ids:
+                if inode is None or not inode.block_ids or not self._is_able(worker_id, inode):
                     return None
                 if any(worker_id not in self._holders(block_id) for block_id in inode.block_ids):
-                    able = (one for one in self._holders(inode.block_ids[0]) if one in self._asked_ms)
+                    able = (one for one in self._holders(inode.block_ids[0]) if self._is_able(one, inode))
                     if (other := next(able, worker_id)) != worker_id:
                         self._queue.offer(file_id, other)
                     return None
@@ -570,6 +577,7 @@ class Persistence:
         now_ms = self._now_ms()
         for worker_id in [one for one, asked_ms in self._asked_ms.items() if now_ms - asked_ms > ASKED_WITHIN_MS]:
             del self._asked_ms[worker_id]
+            self._dropping_keys.discard(worker_id)
             self._registrations.pop(worker_id, None)
             # Other workers may have the same blocks; a file that is written twice is published once.
             self._queue.release(worker_id)
@@ -605,7 +613,11 @@ class Persistence:
                 self._report_missing(inode, block_id)
                 return True  # the master could not read it either: wait until the worker returns
             common = holders if common is None else common & holders
-        return common is not None and not common.isdisjoint(self._asked_ms)
+        return common is not None and any(self._is_able(one, inode) for one in common)
+
+    def _is_able(self, worker_id: int, inode: Inode) -> bool:
+        may_drop_key = worker_id in self._dropping_keys and append.extended_object(inode) is not None
+        return worker_id in self._asked_ms and not may_drop_key
 
     def _report_missing(self, inode: Inode, block_id: int) -> None:
         """Log once that a file waits for a block that no worker has, unless a worker may be restarting."""

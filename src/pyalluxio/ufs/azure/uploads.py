@@ -25,6 +25,7 @@ from pyalluxio.ufs.objects.obstore_objects import CONDITIONAL_RETRIES, PART_BYTE
 from pyalluxio.ufs.objects.upload_buffer import UploadBuffer
 
 BLOCKS_MAX = 50_000
+SCOPE = "x-ms-encryption-scope"
 
 Headers = Mapping[str, str]
 # Sends one PUT with a body, headers and a query, and returns the headers of the reply.
@@ -49,6 +50,11 @@ class BlobWriter(UfsWriter):
         self._buffer = UploadBuffer()
         self._blocks: list[asyncio.Task[str]] = []
         self._md5 = hashlib.md5(usedforsecurity=False)  # of all blocks
+        self._encryption: Headers = {}
+
+    async def keep_encryption(self, content_hash: str) -> None:
+        if scope := (await self._look() or {}).get(SCOPE):
+            self._encryption = {SCOPE: scope}
 
     async def write(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
@@ -109,7 +115,7 @@ class BlobWriter(UfsWriter):
         retry = Retry(CONDITIONAL_RETRIES)
         while True:
             try:
-                return await self._put(body(), headers, query)
+                return await self._put(body(), {**headers, **self._encryption}, query)
             except (AlreadyExists, UfsFileDoesNotExist):
                 if condition is None:
                     raise

@@ -15,8 +15,9 @@ from pyalluxio.conf import Configuration
 from pyalluxio.errors import UfsError
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.gcs.credentials import fetch_token
-from pyalluxio.ufs.gcs.requests import GcsRequests
-from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums
+from pyalluxio.ufs.gcs.kms_upload import KmsUpload
+from pyalluxio.ufs.gcs.requests import GcsRequests, kms_key_in
+from pyalluxio.ufs.interface import ABSENT, Condition, ConditionFailed, UfsChecksums, UfsWriter
 from pyalluxio.ufs.objects.hedged_requests import LISTING
 from pyalluxio.ufs.objects.http_connections import sender
 from pyalluxio.ufs.objects.md5_check import md5_of_bytes
@@ -105,6 +106,20 @@ class GcsObjects(ObstoreObjects):
     async def checksums(self, key: str) -> UfsChecksums | None:
         await self.limiter.send("HEAD")
         return await self._keys.checksums(key)
+
+    async def create_grown(
+        self, key: str, length_bytes: int | None, attributes: Attributes, old_hash: str
+    ) -> UfsWriter:
+        if kms_key := await self._kms_key(key):
+            return KmsUpload(self._keys, self.limiter, key, attributes, kms_key)
+        return await self.create(key, length_bytes, attributes)
+
+    async def has_encryption_key(self, key: str) -> bool:
+        return bool(await self._kms_key(key))
+
+    async def _kms_key(self, key: str) -> str:
+        await self.limiter.send("HEAD")
+        return kms_key_in(await self._keys.headers(key))
 
     async def put(
         self, key: str, data: bytes, *, condition: Condition | None = None, attributes: Attributes = NO_ATTRIBUTES

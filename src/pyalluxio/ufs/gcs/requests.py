@@ -25,6 +25,7 @@ from pyalluxio.ufs.objects.unusual_keys import UnusualKeys, quoted
 
 _T = TypeVar("_T")
 
+KMS_KEY = "x-goog-encryption-kms-key-name"
 COPY_TIMEOUT_S = 900.0  # the reply follows the last byte, if the service has to write the object again
 
 
@@ -51,6 +52,11 @@ class GcsRequests(UnusualKeys):
         answer = await self._ask("HEAD", key)
         return None if answer is None else _described(key, answer.headers)
 
+    async def headers(self, key: str) -> Mapping[str, str]:
+        """Return the headers of an object; none if it is missing."""
+        answer = await self._ask("HEAD", key)
+        return {} if answer is None else answer.headers
+
     async def checksums(self, key: str) -> UfsChecksums | None:
         """See `Ufs.checksums`."""
         answer = await self._ask("HEAD", key)
@@ -68,7 +74,7 @@ class GcsRequests(UnusualKeys):
 
         about = (await self.send("HEAD", source.key)).headers
         headers = {"x-goog-copy-source": f"{self._place.bucket}/{quote(source.key, safe='')}"}
-        for name in ("x-goog-storage-class", "x-goog-encryption-kms-key-name"):
+        for name in ("x-goog-storage-class", KMS_KEY):
             if name in about:
                 headers[name] = about[name].partition("/cryptoKeyVersions/")[0]
         if not overwrite:
@@ -108,6 +114,11 @@ class GcsRequests(UnusualKeys):
         if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
             raise ErrorReply(reply)
         return reply
+
+
+def kms_key_in(headers: Mapping[str, str]) -> str:
+    """Return the KMS key of an object without its version, as a request names it; "" if it has none."""
+    return headers.get(KMS_KEY, "").partition("/cryptoKeyVersions/")[0]
 
 
 def _listed(reply: Any) -> tuple[Page, str]:

@@ -347,10 +347,13 @@ class ObjectUfs(Ufs):
         key = _writable(path)
         if not options.create_parents:
             await self._check_parent(key, path)
-        writer = await self._objects.create(key, options.length_bytes, attributes.of_xattr(options.xattr))
+        kept = attributes.of_xattr(options.xattr)
         if options.extended_hash is not None:
-            await writer.keep_encryption(options.extended_hash)
-        return writer
+            return await self._objects.create_grown(key, options.length_bytes, kept, options.extended_hash)
+        return await self._objects.create(key, options.length_bytes, kept)
+
+    async def has_encryption_key(self, path: str) -> bool:
+        return await self._objects.has_encryption_key(key_of(path))
 
     async def describe(self, path: str, *, with_tags: bool = False) -> UfsStatus | None:
         described = await self._objects.describe(key_of(path), with_tags=with_tags)

@@ -160,6 +160,18 @@ class Objects(ABC):
         length_bytes  None: not known yet
         """
 
+    async def create_grown(
+        self, key: str, length_bytes: int | None, attributes: Attributes, old_hash: str
+    ) -> UfsWriter:
+        """Like `create`, with the encryption of the object that it extends, which probably has `old_hash`."""
+        writer = await self.create(key, length_bytes, attributes)
+        await writer.keep_encryption(old_hash)
+        return writer
+
+    async def has_encryption_key(self, key: str) -> bool:
+        """Return whether an object names a KMS key or an encryption scope, which a new one need not get."""
+        return False
+
     @abstractmethod
     async def copy(self, source: Stored, target: str, *, condition: Condition | None = None) -> str | None:
         """Copy an object with its attributes, replacing one with the target's key.

@@ -213,7 +213,7 @@ class ConditionalWrites:
         return self._support[operation, header]
 
     async def _probe(self, operation: str, header: str, beside: str) -> _Support:
-        source, target = _probe_key(beside), _probe_key(beside)
+        source, target = probe_key(beside), probe_key(beside)
         stored: set[str] = set()
         was_repeated = False
 
@@ -260,7 +260,7 @@ class ConditionalWrites:
             log.warning("The empty object %s stays in the bucket %s: %s", key, self._bucket, error)
 
 
-def _probe_key(beside: str) -> str:
+def probe_key(beside: str) -> str:
     return f"{beside[: beside.rfind('/') + 1]}.alluxio_probe.alluxio.0x{secrets.randbits(64):016X}.tmp"
 
 

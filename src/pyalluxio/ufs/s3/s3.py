@@ -20,7 +20,15 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from pyalluxio.errors import REFUSALS, AlluxioError, UfsAccessDenied, UfsError, UfsFileChanged, UfsFileDoesNotExist
+from pyalluxio.errors import (
+    REFUSALS,
+    AlluxioError,
+    StorageRefused,
+    UfsAccessDenied,
+    UfsError,
+    UfsFileChanged,
+    UfsFileDoesNotExist,
+)
 from pyalluxio.fairness.threads import FairThreads
 from pyalluxio.ufs.attributes import NO_ATTRIBUTES, Attributes
 from pyalluxio.ufs.digest import Digest, digest_from
@@ -34,7 +42,7 @@ from pyalluxio.ufs.objects.packed_objects import stored_length
 from pyalluxio.ufs.objects.request_threads import in_thread
 from pyalluxio.ufs.objects.unusual_keys import is_path
 from pyalluxio.ufs.s3.attributes import arguments_of, copy_arguments_of, of_reply
-from pyalluxio.ufs.s3.conditions import ConditionalWrites
+from pyalluxio.ufs.s3.conditions import ConditionalWrites, probe_key
 from pyalluxio.ufs.s3.connection import CORRECTABLE, Connection, connect, corrected, located
 from pyalluxio.ufs.s3.direct_requests import DirectFailed, DirectRequests, Reply
 from pyalluxio.ufs.s3.encryption import KeptKeys, ListedEtags, LookedUpEtags, has_opaque_etag
@@ -83,7 +91,7 @@ class S3Objects(ObstoreObjects):
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
-        self.kept_keys = KeptKeys(self.head_reply)
+        self.kept_keys = KeptKeys(self._head_to_extend)
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
         self.encryption = dict(settings.encryption)
@@ -484,6 +492,25 @@ class S3Objects(ObstoreObjects):
 
     # --- attributes ------------------------------------------------------------------------------------------------
 
+    async def has_encryption_key(self, key: str) -> bool:
+        return bool(await self.kept_keys.of(key, ""))
+
+    async def _head_to_extend(self, key: str) -> Any:
+        """Like `head_reply`, but refuse a key at Google other than the default: no upload here can name it."""
+        reply = await self.head_reply(key)
+        if kms_key := _key_at_google(reply):
+            await self.put(probe := probe_key(key), b"")
+            try:
+                is_default = _key_at_google(await self.head_reply(probe)) == kms_key
+            finally:
+                await self.delete([probe])
+            if not is_default:
+                raise StorageRefused(
+                    f"An append to {self._settings.bucket}/{key} would drop its KMS key. Mount the bucket with "
+                    "fs.gcs.credential.path instead of fs.gcs.accessKeyId."
+                )
+        return reply
+
     async def describe(self, key: str, *, with_tags: bool) -> tuple[Stored, Attributes] | None:
         try:
             reply = await self.head_reply(key)
@@ -738,6 +765,10 @@ def _headed(key: str, reply: Any) -> Stored:
     # Like obstore, this accepts a reply without a time.
     item = {"LastModified": datetime.fromtimestamp(0, UTC), **reply, "Key": key, "Size": length_bytes}
     return replace(_listed(item), is_hash_opaque=has_opaque_etag(reply), copy_arguments=copy_arguments_of(reply))
+
+
+def _key_at_google(reply: Any) -> str:
+    return _headers_of(reply).get("x-goog-encryption-kms-key-name", "").partition("/cryptoKeyVersions/")[0]
 
 
 def _crc32c(reply: Any) -> str:

@@ -69,12 +69,14 @@ class ObjectAttributes:
         is_due = (again or state in (rules.OUTDATED, rules.TAGS_CHANGED)) if state else rules.are_unknown(inode)
         return is_due and self._object(context, path, inode) is not None
 
-    async def load(self, path: str, *, with_tags: bool, by_reading: ByReading | None = None) -> None:
+    async def load(
+        self, path: str, *, with_tags: bool, by_reading: ByReading | None = None, are_needed: bool = False
+    ) -> None:
         """Give a file the attributes of its object. If the bucket does not answer, it keeps those that it has.
 
         by_reading  is tried first, for a file that is about to be read
 
-        Raises:   StorageFailed: the tags are asked for, and were never seen.
+        Raises:   StorageFailed: the tags are asked for, and were never seen; or the current ones `are_needed`.
         """
         with self._master.view() as context:
             found = self._object(context, path, lookup(context.tx, path).inode)
@@ -89,7 +91,7 @@ class ObjectAttributes:
         except NotLeader:
             raise
         except AlluxioError as error:
-            if with_tags and rules.are_unknown(found.inode):
+            if are_needed or (with_tags and rules.are_unknown(found.inode)):
                 raise
             log.info("%s keeps the attributes that are known: %s", path, error)
 

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence, Set
 from typing import Any
 
+from pyalluxio.errors import StorageRefused
 from pyalluxio.journal.entries import PERSISTED
 from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.namespace.storage.mounted_folder import MountedFolder
@@ -19,10 +20,11 @@ from pyalluxio.master.state.tx import INODES
 from pyalluxio.ufs.attributes import of_object
 from pyalluxio.ufs.local.local import LocalUfs
 from pyalluxio.ufs.local.nested_mounts import text_of
-from pyalluxio.wire.appends import with_stored_part
+from pyalluxio.ufs.objects.object_store import ObjectUfs
+from pyalluxio.wire.appends import UNKNOWN_ID, origin_of, with_stored_part
 from pyalluxio.wire.gen import common_pb2
 from pyalluxio.wire.gen import file_system_master_pb2 as messages
-from pyalluxio.wire.gen.publication_pb2 import END
+from pyalluxio.wire.gen.publication_pb2 import BEGIN, END
 from pyalluxio.wire.server.handlers import Call
 
 SERVICE = "alluxio.grpc.file.FileSystemMasterWorkerService"
@@ -109,6 +111,8 @@ class FileSystemMasterWorkerService:
             step = request.options.publication
             if step.kind != END and not (step.isRenewal or step.isPersisted):
                 await self._sessions.resume(step.fileId, None)
+            if step.kind == BEGIN and not (step.keepsEncryption or step.isRenewal or step.isPersisted):
+                await self._refuse_dropped_key(request.mountId, step)
             reply = await self._publications.answer(request.mountId, step)
             return messages.GetUfsInfoPResponse(publication=reply)
         with self._master.view(call.user) as context:
@@ -126,6 +130,19 @@ class FileSystemMasterWorkerService:
             ufsInfo=messages.UfsInfo(uri=mount.ufs_uri, properties=options, inode=inode, mounts=mounts)
         )
 
+    async def _refuse_dropped_key(self, mount_id: int, step: Any) -> None:
+        """Keep a worker before 0.4 from writing an append through to an object that has an encryption key."""
+        with self._master.view() as context:
+            file = context.tx.get(INODES, step.fileId)
+        if file is None or origin_of(file.xattr, UNKNOWN_ID) is None:
+            return
+        storage = self._master.under_storages.of_mount(mount_id)
+        if isinstance(storage, ObjectUfs) and await storage.has_encryption_key(step.targetUfsPath or step.ufsPath):
+            raise StorageRefused(
+                f"A worker before 0.4 would drop the encryption key of {step.targetUfsPath}. Upgrade all workers, or "
+                "append with ASYNC_THROUGH."
+            )
+
     async def _inode_of(self, mount_id: int) -> int | None:
         """Return the inode by which workers identify a mounted folder; None if it is not a folder, or too slow."""
         storage = self._master.under_storages.of_mount(mount_id)
@@ -142,7 +159,9 @@ class FileSystemMasterWorkerService:
             fingerprints = [""] * len(request.persistedFiles)
         persisted = dict(zip(request.persistedFiles, fingerprints, strict=True))
         failed = dict(zip(request.options.failedFiles, request.options.failures, strict=False))
-        orders = await self._persistence.heartbeat(request.workerId, persisted, failed)
+        orders = await self._persistence.heartbeat(
+            request.workerId, persisted, failed, keeps_encryption=request.options.keepsEncryption
+        )
         files = [_persist_file(order) for order in orders]
         return messages.FileSystemHeartbeatPResponse(
             command=messages.FileSystemCommand(

@@ -96,7 +96,9 @@ class ReadCalls:
             return reply
         reader = _reader(path, options, call)
         by_reading = None if reader is None else partial(self._metadata.first_reads.describe, reader=reader)
-        await self._objects.load(path, with_tags=options.withObjectTags, by_reading=by_reading)
+        await self._objects.load(
+            path, with_tags=options.withObjectTags, by_reading=by_reading, are_needed=options.needsObjectAttributes
+        )
         data = self._status(path, options, call)
         return messages.GetStatusPResponse.FromString(data) if isinstance(data, bytes) else data  # not for reuse
 
