@@ -142,11 +142,13 @@ at_fork(after_in_child=_OPEN.clear)
 def flush_unclosed(owner: object = None) -> None:
     """Flush the files of a file system that is about to be closed; by default all, since the program ends."""
     logs = [each for each in list(_OPEN) if owner is None or each.owner is owner]
-    if logs:
-        _empty_wrappers(set(logs))
-    deadline_s = time.monotonic() + LAST_FLUSH_TIMEOUT_S
-    for each in logs:
-        each.finish(deadline_s)
+    try:
+        if logs:
+            _empty_wrappers(set(logs))
+    finally:
+        deadline_s = time.monotonic() + LAST_FLUSH_TIMEOUT_S
+        for each in logs:
+            each.finish(deadline_s)
 
 
 def _empty_wrappers(logs: set[_OpenLog]) -> None:
@@ -158,7 +160,7 @@ def _empty_wrappers(logs: set[_OpenLog]) -> None:
     found: list[tuple[int, Any, _OpenLog]] = []
     for wrapper in gc.get_objects():
         if io.IOBase.__base__ in type.__getattribute__(type(wrapper), "__mro__"):
-            with contextlib.suppress(Exception):  # it may be any library's file, in any state
+            with contextlib.suppress(StopIteration, OSError, RuntimeError, ValueError):  # the last layer, or closed
                 below = wrapper
                 for depth in range(_LAYERS_MAX):
                     below = next(getattr(below, name) for name in _BELOW if hasattr(below, name))
@@ -294,11 +296,12 @@ class AppendedText(io.TextIOWrapper):
         name, order = codecs.lookup(encoding).name if encoding else "", f"{sys.byteorder[0]}e"
         unmarked = {"utf-8-sig": "utf-8", "utf-16": f"utf-16-{order}", "utf-32": f"utf-32-{order}"}.get(name)
         super().__init__(file, unmarked or encoding, errors, newline, write_through=True)
+        self._file = file
         if unmarked and not file.tell():
             self.write("\ufeff")
 
     def tell(self) -> int:
-        return self.buffer.tell()  # Python would flush first, which costs an append
+        return int(self._file.tell())  # Python would flush first, which costs an append
 
     def __del__(self) -> None:
         return  # Python would flush and close here; the file below has all bytes, and does that safely
