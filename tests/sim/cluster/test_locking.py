@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from pyalluxio.client.masters.locks import LockKey, LockLost, SessionLocks
+from pyalluxio.client.write.attempt import Attempt
 from pyalluxio.errors import AlluxioError
 from pyalluxio.master.ops import live_writers
 from pyalluxio.master.sessions import locks, silence
@@ -79,12 +80,14 @@ class Scripted(LockingCluster):
         await self._as_admin(lambda admin: self._script(self, admin))  # type: ignore[arg-type,return-value]
         await self.other.process.spawn(self.other.fs.close())
 
-    async def while_paused(self, client: Client, work: Callable[[Any], Awaitable[Any]]) -> Any:
+    async def while_paused(
+        self, client: Client, work: Callable[[Any], Awaitable[Any]], pause_s: float = 2 * TIMEOUT_S
+    ) -> Any:
         async def later() -> Any:
-            await asyncio.sleep(1.5 * TIMEOUT_S)
+            await asyncio.sleep(0.75 * pause_s)
             return await work(self.other.fs)
 
-        client.process.pause(2 * TIMEOUT_S)
+        client.process.pause(pause_s)
         return await self.other.process.spawn(later())
 
     def entry_count(self) -> int | None:
@@ -116,6 +119,49 @@ def test_a_paused_writer_completes_unless_its_name_is_taken(write_type: str, is_
             await client.fs.read_bytes(NEW) == cluster.bucket.content(key_of(NEW)) == (b"other" if is_taken else data)
         )
         assert (await client.fs.get_status(NEW)).ttl_ms == -1
+
+    Scripted(script).run()
+
+
+@pytest.mark.parametrize(
+    ("path", "size", "overwrite", "is_replaced"),
+    [
+        (NEW, 100, False, False),
+        (NEW, 400_000, False, False),
+        (NEW, 400_000, True, False),
+        (PATH, 400_000, True, False),
+        (NEW, 100, False, True),
+    ],
+)
+def test_a_writer_completes_that_is_paused_when_its_file_is_stored(
+    path: str, size: int, overwrite: bool, is_replaced: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its close failed, although the bucket had the whole file."""
+
+    async def script(cluster: Scripted, client: Client) -> None:
+        complete, data = Attempt.complete, cluster.new_version(size)
+
+        async def meanwhile(fs: Any) -> None:
+            assert await fs.read_bytes(path) == data
+            if is_replaced:
+                await fs.write_bytes(path, data[::-1], overwrite=True, write_type="CACHE_THROUGH")
+
+        async def complete_late(attempt: Attempt, length: int, content_hash: str, xattr: dict[str, bytes]) -> None:
+            monkeypatch.undo()
+            await cluster.while_paused(client, meanwhile, pause_s=30)
+            await complete(attempt, length, content_hash, {**xattr, "user.late": b"1"})
+
+        file = await client.fs.create_file(path, write_type="CACHE_THROUGH", overwrite=overwrite)
+        await file.write(data)
+        monkeypatch.setattr(Attempt, "complete", complete_late)
+        if is_replaced:
+            with pytest.raises(AlluxioError, match="another file now"):
+                await file.close()
+            data = data[::-1]
+        else:
+            await file.close()
+        assert await client.fs.read_bytes(path) == cluster.bucket.content(key_of(path)) == data
+        assert ("user.late" in (await client.fs.get_status(path)).xattr) != is_replaced
 
     Scripted(script).run()
 

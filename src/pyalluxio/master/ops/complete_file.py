@@ -18,7 +18,7 @@ from pyalluxio.journal.entries import (
     UpdateInodeFileEntry,
     XAttrStrategy,
 )
-from pyalluxio.master.ops import checks, pin_quotas, write_through
+from pyalluxio.master.ops import checks, limits, pin_quotas, write_through
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.get_new_block_id import file_to_write
 from pyalluxio.master.ops.pin_ledger import pinner_of
@@ -27,8 +27,9 @@ from pyalluxio.master.ops.ufs_steps import NO_RESULTS, ReadFingerprint, StepResu
 from pyalluxio.master.state.effects import PersistFile
 from pyalluxio.master.state.features import Feature, is_on
 from pyalluxio.master.state.inode import UNKNOWN_LENGTH, Inode
-from pyalluxio.master.state.intents import EXTENDS
-from pyalluxio.master.state.tx import BLOCKS
+from pyalluxio.master.state.inode_tree import lookup
+from pyalluxio.master.state.intents import EXTENDS, visible
+from pyalluxio.master.state.tx import BLOCKS, INODES
 from pyalluxio.ufs.registry import is_bucket
 
 # As a word of the name: `_temporary` of Hadoop, `tmp-checkpoint-500`, `500.orbax-checkpoint-tmp`, `step-500.tmp`.
@@ -56,7 +57,7 @@ def plan(context: ReadContext, request: CompleteFileRequest) -> tuple[UfsStep, .
 
     Raises:  like `run`.
     """
-    if context.is_done(request.operation_id):
+    if context.is_done(request.operation_id) or _completed_already(context, request) is not None:
         return ()
     inode = file_to_write(context, request.path, request.file_id)
     if inode.persistence_state != PERSISTED:
@@ -90,6 +91,9 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
     """
     if context.is_done(request.operation_id):
         return
+    if (completed := _completed_already(context, request)) is not None:
+        _add_xattr(context, completed, request)
+        return
     inode = file_to_write(context, request.path, request.file_id)
     length = _length(context, inode, request)
     is_persisted = inode.persistence_state == PERSISTED
@@ -121,6 +125,30 @@ def run(context: OpContext, request: CompleteFileRequest, results: UfsResults = 
         pin_quotas.keep_if_allowed(context, request.path, inode.id, pinner_of(inode))
     if request.persistence_wait_ms is not None:
         schedule_persist(context, inode, paths.without_mark(request.path), request.persistence_wait_ms)
+
+
+def _completed_already(context: ReadContext, request: CompleteFileRequest) -> Inode | None:
+    """Return the caller's file if it is complete as requested: the leader completes what a silent writer has stored."""
+    inode = None if request.file_id is None or request.file_id < 0 else context.tx.get(INODES, request.file_id)
+    if inode is None or inode.is_directory or not inode.completed or inode.persistence_state != PERSISTED:
+        return None
+    found = lookup(context.tx, request.path)
+    is_same = found.inode is not None and found.inode.id == inode.id and 0 <= request.ufs_length == inode.length_bytes
+    if not is_same or paths.is_temporary(request.path):
+        return None
+    checks.check_writer(context, found, is_own=inode.acl.owner == context.user)
+    checks.check_writable_mount(context, request.path)
+    return inode
+
+
+def _add_xattr(context: OpContext, inode: Inode, request: CompleteFileRequest) -> None:
+    xattr, strategy = request.xattr or None, XAttrStrategy.UNION_REPLACE if request.xattr else None
+    before = visible(inode.xattr) or {}
+    after_bytes = limits.size_of(before | (xattr or {}))
+    limits.check(f"The extended attributes of {request.path}", after_bytes, limits.size_of(before))
+    context.emit(
+        UpdateInodeEntry(id=inode.id, xattr=xattr, xattr_update_strategy=strategy, operation_id=request.operation_id)
+    )
 
 
 def xattr_of_stored(request: CompleteFileRequest, found: StepResult) -> dict[str, bytes]:

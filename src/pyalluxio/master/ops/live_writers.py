@@ -1,7 +1,8 @@
 """What becomes of an unfinished file whose writer falls silent, or loses a lock.
 
 Rule 1: the file of a silent session gets a temporary name, unless it has one because it is to replace another file.
-        Listings hide it. If its writer returns and the name is still free, it gets that back.
+        Listings hide it. If its writer returns and the name is still free, it gets that back. If the
+        under storage has the whole file under that name already, the leader completes it instead.
 Rule 2: a file that is written under a lock is bound to an epoch of its session. Once that has ended, the file is
         neither published in the under storage, nor completed, nor renamed.
 Rule 3: the TTL of a temporary file is its writer's deadline, after which it is deleted (`given_up_files`).
@@ -103,7 +104,7 @@ def paths_of(context: ReadContext, writer: WriterEntry) -> tuple[str, ...]:
 def hide(context: OpContext, file_id: int) -> bool:
     """Free the name of a silent writer's file.
 
-    Returns False if the under storage may have its object under that name. Such a file has to be given up instead.
+    Returns False if the under storage may have its object under that name. Such a file is completed or given up.
     """
     writer, inode = context.tx.get(WRITERS, file_id), context.tx.get(INODES, file_id)
     if writer is None or inode is None or writer.is_silent:

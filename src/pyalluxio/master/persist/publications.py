@@ -23,7 +23,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from pyalluxio import path as paths
-from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidArgument
+from pyalluxio.errors import AlluxioError, FileDoesNotExist, InvalidArgument, NotLeader
 from pyalluxio.journal.entries import PublicationEntry
 from pyalluxio.master.commit.confirmation import Fence
 from pyalluxio.master.commit.path_locks import PathLock
@@ -376,7 +376,7 @@ class Publications:
         repeated = [each for each in self._published.at(entry.path) if each.entry.digest == entry.digest]
         publish.spare(context, repeated, is_spared=False)
 
-    async def complete(self, user: str, completion: CompleteFileRequest) -> None:
+    async def complete(self, user: str | None, completion: CompleteFileRequest) -> None:
         """Complete a file at its own path, and close its publication if it has one. Raises like `complete_file.run`."""
         master, locked = self._master, (completion.path,)
         publication, lease = self._reported_by(completion, completion.path)
@@ -395,6 +395,23 @@ class Publications:
             await master.write_planned(Planned(user, locked, Operation(complete_file.plan, run), completion))
         if publication is not None:
             self._reconciler.closed(publication)
+
+    async def complete_stored(self, path: str, file_id: int) -> bool:
+        """Complete the file of a silent writer; return False if it is not stored, or its writer has lost a lock."""
+        try:
+            for publication in self._published.at(path, file_id):
+                if publication.state is not State.STORED:
+                    await self._reconciler.look(publication)
+            if not (stored := self._published.own_at(path, file_id)):
+                return False
+            length, content_hash = stored[0].length_bytes, stored[0].content_hash or None
+            await self.complete(None, CompleteFileRequest(path, length, content_hash=content_hash, file_id=file_id))
+        except NotLeader:
+            raise
+        except AlluxioError as error:
+            log.info("%s is not completed for its silent writer: %s", path, error)
+            return False
+        return True
 
     async def complete_hidden(self, user: str, completion: CompleteFileRequest, move: RenameRequest) -> None:
         """Complete a file that has a target, and rename it. Raises like `target_write.finish`."""

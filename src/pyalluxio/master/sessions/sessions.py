@@ -226,10 +226,12 @@ class Sessions:
             locked = live_writers.paths_of(context, writer)
         if not locked:
             return
-        log.info("%s has not completed %s, and is silent; the name is freed.", writer.client, locked[0])
+        log.info("%s has not completed %s, and is silent.", writer.client, locked[0])
         if not await self._master.write(None, partial(live_writers.hide, file_id=writer.file_id), locked):
-            with suppress(FileDoesNotExist):
-                await self._master.delete(None, DeleteRequest(locked[0], unchecked=True, unfinished_id=writer.file_id))
+            if not await self._publications.complete_stored(locked[0], writer.file_id):
+                deletion = DeleteRequest(locked[0], unchecked=True, unfinished_id=writer.file_id)
+                with suppress(FileDoesNotExist):
+                    await self._master.delete(None, deletion)
             await self._publications.compare(locked[0])
 
     async def _free_locks(self, session: SessionEntry) -> None:

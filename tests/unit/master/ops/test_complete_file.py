@@ -212,3 +212,17 @@ def test_the_largest_file_fits_into_a_journal_entry() -> None:
     entries: list[Any] = [BlockInfoEntry(block, 64 << 20) for block in blocks]
     entries.append(UpdateInodeFileEntry(id=first, path="/f", completed=True, length=1, set_blocks=blocks))
     assert 100 * len(codec.encode_batch(entries, 1 << 40)) < JournalOptions().entry_size_max_bytes
+
+
+def test_completion_after_the_leaders_needs_the_same_file_and_its_writer(namespace: Namespace) -> None:
+    """Any user could set attributes that way, or a writer would take other content for its own."""
+    file_id = namespace.file("/f", write_type=THROUGH, block_size_bytes=100).file_id
+    namespace.run(complete_file.run, CompleteFileRequest("/f", 250, file_id=file_id), FINGERPRINTED)
+    for other in (CompleteFileRequest("/f", 250), CompleteFileRequest("/f", 251, file_id=file_id)):
+        with pytest.raises(FileAlreadyCompleted):
+            namespace.run(complete_file.run, other)
+    late = CompleteFileRequest("/f", 250, file_id=file_id, xattr={"user.late": b"1"})
+    with pytest.raises(AccessDenied):
+        namespace.run(complete_file.run, late, user="eve")
+    namespace.run(complete_file.run, late)
+    assert namespace.status("/f").xattr == late.xattr
