@@ -155,12 +155,18 @@ class Requests:
 
     async def _lookup(self, request: Request) -> bytes:
         (name,) = names(request.body, 1)
+        asked_s = time.monotonic()
         node = await self._names.look_up(self._nodes[request.node_id], existing_name(name), request.pid)
         if node is None and len(name) > paths.NAME_BYTES_MAX:  # only other clients can create such a name
             raise Refused(errno.ENAMETOOLONG)
         if node is not None and node.shown_bytes is not None:
             await self._show_growth(node)
-        return protocol.missing_entry(self._tree.options.negative_timeout) if node is None else self._entry(node)
+        if node is not None:
+            return self._entry(node)
+        valid_s = self._tree.options.negative_timeout
+        if valid_s and not self._tree.options.local_locks:
+            valid_s = self.locks.missing.add((request.node_id, name), asked_s, time.monotonic())
+        return protocol.missing_entry(valid_s)
 
     async def _create(self, request: Request) -> bytes:
         flags, mode, umask = protocol.CREATE_IN.unpack_from(request.body)
@@ -216,6 +222,7 @@ class Requests:
         old, new = names(body, 2)
         parent, new_parent = self._nodes[request.node_id], self._nodes[new_parent_id]
         await self._names.rename(parent, existing_name(old), new_parent, new_name(new), may_replace=not flags)
+        self.locks.missing.remove((new_parent_id, new))
         await self.locks.follow_names()
         return b""
 
@@ -238,6 +245,8 @@ class Requests:
         """Return the reply that hands a node to the kernel, which counts that as a lookup."""
         tree = self._tree
         node.lookups += 1
+        if tree.options.negative_timeout and node.parent is not None:
+            self.locks.missing.remove((node.parent.id, node.name.encode()))
         if len(self._nodes) > NODES_WANTED:
             self._lookups_over_limit += 1
             if self._lookups_over_limit % (PRUNED_AT_ONCE // 2) == 0:

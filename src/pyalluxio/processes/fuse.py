@@ -115,6 +115,7 @@ async def _run(
         tree.drop_pages = invalidation.drop_pages
         requests.prune = connection.prune
         requests.locks.expire = connection.expire
+        requests.locks.drop_name = invalidation.drop_name
         requests.cached_reads.send = connection.write_reply
         connection.take_over(taken, last_reply)
         own = mount_table.at(folder)

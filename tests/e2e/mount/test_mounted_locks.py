@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import errno
 import fcntl
+import os
 import signal
 import struct
 import subprocess
@@ -16,6 +17,8 @@ from typing import IO, Any, NamedTuple
 
 import pytest
 
+from pyalluxio.client.write.attempt import Attempt
+from tests.peer.official import official_master
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted, quorum
 from tests.support.e2e.mounted import Host, Mounted, finish, needs, needs_fuse
@@ -90,6 +93,7 @@ class Site(NamedTuple):
     host: Host
     first: Mounted
     second: Mounted
+    cluster: clusters.Cluster
 
     def paths(self, name: str) -> tuple[Path, Path]:
         return self.first.here / name, self.second.here / name
@@ -103,7 +107,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         mounted.host(folder / "host", cluster.client) as host,
     ):
         wait_until(lambda: "The feature level is now" in cluster.master.log_text(), 60, "the feature level")
-        yield Site(host, host.mount(), host.mount("attr_timeout=600,entry_timeout=600"))
+        yield Site(host, host.mount(), host.mount("attr_timeout=600,entry_timeout=600,negative_timeout=600"), cluster)
 
 
 def python(host: Host, folder: Path, code: str, rest: str = "") -> subprocess.Popen[str]:
@@ -201,13 +205,17 @@ def test_a_wait_can_be_interrupted_and_a_lock_outlives_its_mounts_process(site: 
 def test_the_next_holder_sees_other_files_despite_long_timeouts(site: Site) -> None:
     (here, there), (written, seen) = site.paths("guard"), site.paths("guarded")
     written.write_text("old")
-    assert seen.stat().st_size == 3
+    new_file, new_folder = site.paths("n" * 255), site.paths("new-folder")
+    assert seen.stat().st_size == 3 and not new_file[1].exists() and not new_folder[1].exists()
     with here.open("w") as one, there.open("w") as other:
         fcntl.flock(one, fcntl.LOCK_EX)
         written.write_text("longer")
+        new_file[0].write_text("new")
+        new_folder[0].mkdir()
+        assert not new_file[1].exists()
         fcntl.flock(one, fcntl.LOCK_UN)
         fcntl.flock(other, fcntl.LOCK_EX)
-        assert seen.stat().st_size == 6
+        assert seen.stat().st_size == 6 and new_file[1].read_text() == "new" and new_folder[1].is_dir()
 
 
 @pytest.mark.parametrize("way", COUNTING)
@@ -244,6 +252,69 @@ def test_a_paused_host_loses_its_lock_and_names_but_not_its_other_files(site: Si
         assert takes(fcntl.flock, holder) and holder.read() == b"2"
     assert (seen_log.read_text(), there.with_name("unlocked").read_text()) == ("1", "whole")
     assert "has lost its lock" in site.host.log_text()
+
+
+def test_a_paused_sidecar_cannot_change_what_its_lock_has_guarded(site: Site) -> None:
+    """It sees no process ids, and commits a file only after its close has returned."""
+    with mounted.in_pid_namespace(site.host) as (pod, process):
+        result, seen = pod / "built", site.first.here / "built"
+        with (pod / "built.lock").open("w") as holder, seen.with_suffix(".lock").open("w") as other:
+            fcntl.flock(holder, fcntl.LOCK_EX)
+            pids = [process.pid]
+            for pid in pids:
+                pids.extend(map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
+            with contextlib.ExitStack() as stack:
+                for pid in pids[2:]:  # those below `unshare` and the supervisor
+                    os.kill(pid, signal.SIGSTOP)
+                    stack.callback(os.kill, pid, signal.SIGCONT)
+                wait_until(lambda: takes(fcntl.flock, other), 60, "the end of the session")
+                seen.write_text("next")
+            with pytest.raises(OSError, match="Input/output"):
+                result.unlink()
+            with contextlib.suppress(OSError):
+                result.write_text("stale")
+            with pytest.raises(OSError, match="Input/output"):
+                fcntl.flock(holder, fcntl.LOCK_UN)
+            with pytest.raises(OSError, match="Input/output"):
+                holder.close()  # the new lock file was not stored either
+        assert result.read_text() == seen.read_text() == "next"
+        result.unlink()
+
+
+def test_a_silent_writers_file_is_completed_if_a_folder_has_it(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It was deleted there, and its writer got an error."""
+    complete = Attempt.complete
+
+    async def complete_late(attempt: Attempt, *arguments: Any) -> None:
+        # This blocks the client's event loop, and so its renewals.
+        wait_until(lambda: (site.first.here / "stored").stat().st_size == 5, 60, "the completion by the leader")
+        await complete(attempt, *arguments)
+
+    monkeypatch.setattr(Attempt, "complete", complete_late)
+    with site.cluster.file_system() as fs:
+        with fs.create_file("/stored", write_type="THROUGH", mode=0o444) as file:
+            file.write(b"whole")
+        assert fs.read_bytes("/stored") == b"whole"
+
+
+@pytest.mark.full
+@pytest.mark.java
+def test_locks_stay_local_with_an_official_master(tmp_path_factory: pytest.TempPathFactory) -> None:
+    """It knows no locks, so every program that takes one would fail."""
+    with official_master(tmp_path_factory.mktemp("master")) as master:
+        client = {key: master.properties[key] for key in ("alluxio.master.hostname", "alluxio.master.rpc.port")}
+        with mounted.host(tmp_path_factory.mktemp("host"), client) as host:
+            first, second = (host.mount("write_type=MUST_CACHE") for _ in range(2))
+            here, there = first.here / "counter", second.here / "counter"
+            here.touch()
+            with here.open("r+") as one, here.open() as neighbour, there.open("r+") as other:
+                assert takes(fcntl.flock, one) and takes(fcntl.flock, other) and not takes(fcntl.flock, neighbour)
+                assert takes(fcntl.lockf, one) and takes(fcntl.lockf, other)
+                rival = python(host, first.folder, "\nfcntl.lockf(counter.open(), fcntl.LOCK_SH | fcntl.LOCK_NB)")
+                assert "BlockingIOError" in finish(rival, code=1)
+                fcntl.flock(one, fcntl.LOCK_UN)
+                assert takes(fcntl.flock, neighbour)
+            assert "Locks exclude only the programs of this mount" in host.log_text()
 
 
 def test_an_option_keeps_locks_local(site: Site) -> None:

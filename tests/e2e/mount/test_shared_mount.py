@@ -72,6 +72,22 @@ def test_what_one_user_has_cached_stays_private(shared: Shared) -> None:
     assert shared.run(BOB, "cat own") == "secret\n"
 
 
+@needs("flock")
+def test_a_lock_excludes_other_users_and_mounts(shared: Shared) -> None:
+    """Each user has a session of their own, which has to outlive the mount's process."""
+    mount = shared.host.mount("impersonate,umask=000,write_type=MUST_CACHE", "/all")
+    other = shared._replace(folder=mount.folder)
+    shared.run(ANN, "umask 0; touch turn")
+    holder = shared.host.start(other.script(ANN, 'flock turn -c "echo held; cat; echo built > guarded"'))
+    assert holder.stdout.readline() == "held\n"
+    mount.process.signal(signal.SIGKILL)
+    for place in (other, shared):
+        for user in (ANN, BOB):
+            place.run(user, "flock -n -E 9 turn true", code=9)
+    finish(holder)
+    assert shared.run(BOB, "flock -w 20 turn cat guarded") == "built\n"
+
+
 def _acl(shared: Shared, name: str) -> set[str]:
     return set(map(str, shared.root.get_status(f"/all/{name}").acl))
 

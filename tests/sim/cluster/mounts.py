@@ -108,7 +108,8 @@ class MountedCluster(plain.Cluster):
                 (logs, "DELAY_S", DELAY_S),
                 (logs, "RETRY_S", DELAY_S),
                 (holds, "contextvars", system.StandIn(contextvars, Context=contextvars.copy_context)),
-                (callers, "lineage", lambda pid: {pid}),
+                (callers, "_lineage", lambda pid: {pid}),
+                (callers, "_is_hidden", lambda pid: not pid),
                 (callers, "_ask", lambda pid, question: False),  # no program shares a descriptor
                 (
                     tail,

@@ -6,6 +6,7 @@ import asyncio
 import fcntl
 import os
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -78,6 +79,40 @@ def test_a_former_holder_cannot_delete_the_work_of_the_next_one(write_type: str)
         assert await read(there, "result") == b"built"
         await former.release()
         await here.unlink("result", HOLDER)
+
+    TwoMounts(script, write_type).run()
+
+
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+def test_a_former_holder_in_a_pod_changes_nothing(write_type: str) -> None:
+    """The kernel reports all its programs with the id 0."""
+    holder = child = 0
+
+    async def script(here: Mount, there: Mount) -> None:
+        async def overwrite(file: Descriptor) -> None:
+            with suppress(OSError):  # it may be refused only after its close
+                async with file:
+                    await file.write(b"stale")
+
+        for name in ("result", "draft"):
+            await write(here, name, b"1")
+        former = await here.open("lock", CREATING, holder)
+        await former.lock()
+        begun = await here.open("result", CREATING | os.O_TRUNC, child)
+        here.process.pause(PAUSE_S)
+        await locked(there, "lock")
+        await write(there, "result", b"built")
+        await overwrite(begun)
+        await overwrite(await here.open("result", CREATING | os.O_TRUNC, child))
+        assert await read(there, "result") == b"built"
+        with pytest.raises(OSError, match="Input/output"):
+            await here.rename("draft", "result", child)
+        with pytest.raises(OSError, match="Input/output"):
+            await here.unlink("result", child)
+        with pytest.raises(OSError, match="Input/output"):
+            await former.lock(fcntl.F_UNLCK)
+        assert await read(there, "result") == b"built"
+        await here.unlink("result", child)
 
     TwoMounts(script, write_type).run()
 

@@ -39,7 +39,16 @@ class File(NamedTuple):
         return None in (device, self.device) or device == self.device
 
 
-def lineage(pid: int) -> set[int]:
+def descends_from(pid: int) -> Callable[[int], bool]:
+    """Return a test whether a thread belongs to a process or its children. Hidden callers count as one process."""
+    return _is_hidden if _is_hidden(pid) else _lineage(pid).__contains__
+
+
+def _is_hidden(pid: int) -> bool:
+    return _ask(pid, lambda shown: bool(_status(shown))) is None
+
+
+def _lineage(pid: int) -> set[int]:
     """Return a thread, its process and that one's ancestors, as far as /proc shows them."""
     pids: set[int] = set()
     while pid and pid not in pids:

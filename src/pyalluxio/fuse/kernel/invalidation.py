@@ -1,8 +1,9 @@
-"""Makes the kernel drop the attributes and cached pages of a file.
+"""Makes the kernel drop the attributes and cached pages of a file, or a name.
 
 The kernel waits for pages that are being read, and no signal ends that wait. A mount's process that was killed in it
 could neither answer the read nor exit, so its supervisor would never replace it. Therefore a small child process sends
-these notifications. It is started for the first one, and ends with its parent.
+these notifications. It is started for the first one, and ends with its parent. For a name, the kernel waits in the same
+way for the requests in its directory.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import socket
 import subprocess
 import sys
 
-from pyalluxio.fuse.kernel.protocol import INVAL_INODE_OUT, NOTIFY_INVAL_INODE, OUT_HEADER
+from pyalluxio.fuse.kernel import protocol
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +34,7 @@ def notify(message, answer):
         os.close(answer)
 
 parent = socket.socket(fileno=0)
-while (received := socket.recv_fds(parent, 64, 1))[0]:
+while (received := socket.recv_fds(parent, 8192, 1))[0]:
     _thread.start_new_thread(notify, (received[0], *received[1]))
 """
 
@@ -49,21 +50,27 @@ class Invalidation:
 
     async def drop_pages(self, node_id: int, offset: int) -> bool:
         """Drop a node's attributes, and its pages from the one with this offset on; return whether that is done."""
-        header = OUT_HEADER.pack(OUT_HEADER.size + INVAL_INODE_OUT.size, NOTIFY_INVAL_INODE, 0)
+        return await self._notify(protocol.NOTIFY_INVAL_INODE, protocol.INVAL_INODE_OUT.pack(node_id, offset, 0))
+
+    async def drop_name(self, parent_id: int, name: bytes) -> bool:
+        """Have a name looked up again at its next use; return whether that is done."""
+        fields = protocol.INVAL_ENTRY_OUT.pack(parent_id, len(name), protocol.EXPIRE_ONLY)
+        return await self._notify(protocol.NOTIFY_INVAL_ENTRY, fields + name + b"\0")
+
+    async def _notify(self, kind: int, body: bytes) -> bool:
+        header = protocol.OUT_HEADER.pack(protocol.OUT_HEADER.size + len(body), kind, 0)
         try:
             if self._child is None or self._child.poll() is not None:
                 self._start()
             answer, theirs = socket.socketpair()
             with answer:
                 with theirs:
-                    socket.send_fds(
-                        self._channel, [header + INVAL_INODE_OUT.pack(node_id, offset, 0)], [theirs.fileno()]
-                    )
+                    socket.send_fds(self._channel, [header + body], [theirs.fileno()])
                 answer.setblocking(False)
                 async with asyncio.timeout(TIMEOUT_S):
                     return bool(await asyncio.get_running_loop().sock_recv(answer, 1))
         except OSError as error:
-            log.warning("The kernel has not dropped the outdated pages of a file: %r", error)
+            log.warning("The kernel has not dropped the outdated pages or name of a file: %r", error)
             return False
 
     def close(self) -> None:

@@ -90,7 +90,8 @@ WRITE_MAPPED = 1
 DIRECT_IO, KEEP_CACHE, NO_FLUSH, PASSTHROUGH = 1, 2, 32, 128
 RENAME_NOREPLACE = 1
 LOCK_FLOCK = 1
-NOTIFY_INVAL_INODE, NOTIFY_PRUNE = 2, 9
+NOTIFY_INVAL_INODE, NOTIFY_INVAL_ENTRY, NOTIFY_PRUNE = 2, 3, 9
+EXPIRE_ONLY = 1  # the name stays in use until it is looked up again; ignored before Linux 6.2
 
 IN_HEADER = Struct("=IIQQIII4x")  # length, operation, request id, node id, uid, gid, thread id
 OUT_HEADER = Struct("=IiQ")  # length, negative errno, request id
@@ -113,6 +114,7 @@ LOCK_IN = Struct("=QQQQIII4x")  # handle, owner, first byte, last byte, kind of 
 LOCK_OUT = Struct("=QQII")  # first byte, last byte, kind of lock, process
 FLUSH_IN = Struct("=Q8xQ")  # handle, owner of locks
 INVAL_INODE_OUT = Struct("=Qqq")  # node id; offset, -1 for no pages; length, 0 for up to the end
+INVAL_ENTRY_OUT = Struct("=QII")  # node id of the directory, length of the name, flags
 SETXATTR_IN = Struct("=II")  # size, flags
 OPEN_OUT = Struct("=QIi")  # handle, flags, backing file
 STATFS_OUT = Struct("=QQQQQIII28x")  # blocks: all, free, available; files: all, free; I/O size, name length, block size

@@ -1,7 +1,8 @@
 """The locks of flock(2) and fcntl(2): first among the programs of this mount (`lock_table`), then at the leader.
 
 Rule 1: before an exclusive lock ends, its file is stored, and so are the files that were just closed.
-Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts.
+Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts,
+        nor that a name was missing.
 Rule 3: a lock stays in this mount with `local_locks`, with masters without sessions, and once its file has no path.
 Rule 4: a lost lock still excludes this mount's other programs, which share the holder's draft. Until it is released,
         the leader refuses changes of its file, and what its process and that one's children store, rename or delete.
@@ -17,7 +18,7 @@ import errno
 import fcntl
 import logging
 import stat
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import partial
 from time import monotonic
 from typing import NamedTuple
@@ -28,6 +29,7 @@ from pyalluxio.client.masters.locks import GUARD, Granted, LockKey, SessionLocks
 from pyalluxio.client.masters.master_client import OwnChanges
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, NotFound, ResourceExhausted, Unimplemented
+from pyalluxio.fuse.inodes.missing_names import MissingNames
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import callers
@@ -92,8 +94,9 @@ class _Link:
 class Locks:
     """Those of one mount. A wait ends with a signal to its program, and has no deadline.
 
-    expire   makes the kernel drop the attributes of a node; set by the owner of the connection
-    unsaved  what the mount's next process does not know yet, by name
+    expire     makes the kernel drop the attributes of a node; set by the owner of the connection
+    drop_name  as that of `Invalidation`; set likewise
+    unsaved    what the mount's next process does not know yet, by name
     """
 
     def __init__(self, tree: Tree, files: Files) -> None:
@@ -105,6 +108,8 @@ class Locks:
         self._closing: set[int] = set()  # handles with locks
         self._storing: set[asyncio.Future[None]] = set()  # one for each release that commits
         self.expire: Callable[[int], None] = lambda _: None
+        self.drop_name: Callable[[int, bytes], Awaitable[bool]] = lambda _id, _name: asyncio.sleep(0, True)
+        self.missing = MissingNames(tree.options.negative_timeout)
         self.unsaved: dict[str, SavedLock] = {}
 
     # --- requests ---------------------------------------------------------------------------------------------------
@@ -123,6 +128,11 @@ class Locks:
                 finally:
                     if waits:
                         claim.wanted.remove(call.range)
+                if claim.path:
+                    try:
+                        await self._expire_missing_names()
+                    except asyncio.CancelledError:  # the lock is granted, so a signal comes too late
+                        await self._expire_missing_names()
 
     async def test(self, call: LockCall) -> tuple[Range, int] | None:
         """Return a lock that is in the way, and its process; that of another mount is 0."""
@@ -195,8 +205,10 @@ class Locks:
     def _guard_of(self, pid: int) -> int:
         session = self._tree.fs.context.session.locks
         claims = [one for one, link in self.links.items() if link.session is session and exclusive(one.ranges)]
-        lineage = callers.lineage(pid) if claims else set()
-        keys = [_key(each, each.path) for each in claims if lineage & {each.pid, self.links[each].opener_pid}]
+        if not claims:
+            return 0
+        is_own = callers.descends_from(pid)
+        keys = [_key(each, each.path) for each in claims if is_own(each.pid) or is_own(self.links[each].opener_pid)]
         return max(((session.is_lost(key), session.granted(key).epoch) for key in keys), default=(False, 0))[1]
 
     # --- outliving the process --------------------------------------------------------------------------------------
@@ -368,6 +380,7 @@ class Locks:
     def _expire_statuses(self, quiet_s: float) -> None:
         """Drop what this mount and the kernel remember of files, if that may be from before a lock's last release."""
         tree, now_s = self._tree, monotonic()
+        self.missing.note_change(now_s - quiet_s)
         timeout_s = max(tree.options.attr_timeout, tree.options.open_timeout)
         if quiet_s < timeout_s:
             OwnChanges.record()
@@ -376,6 +389,15 @@ class Locks:
                 if is_remembered and node.attributes.kind != stat.S_IFDIR and not node.is_dirty:
                     node.changed_s = now_s
                     self.expire(node.id)
+
+    async def _expire_missing_names(self) -> None:
+        """The caller has no turn: the kernel waits for renames and deletions in a directory, and those need one."""
+        missing = self.missing
+        for name in filter(missing.is_outdated, missing.outdated(monotonic())):
+            if not await self.drop_name(*name):
+                return
+            if missing.is_outdated(name):  # it was not looked up again meanwhile
+                missing.remove(name)
 
     async def _follow_name(self, claim: Claim) -> None:
         """Move a lock to the path that its file has now. If another host has locked that one, it counts as lost."""

@@ -1,0 +1,52 @@
+"""The names that the kernel remembers as missing, with `negative_timeout`. It can only forget them one by one.
+
+Reads no clock.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+
+NAMES_MAX = 10_000
+
+Name = tuple[int, bytes]  # with the node id of its directory
+_KERNEL_LAG_S = 1.0  # the kernel starts its timer a little later
+
+
+class MissingNames:
+    """Those of one mount. The kernel may remember no name that is not here."""
+
+    def __init__(self, timeout_s: float) -> None:
+        self._timeout_s = timeout_s
+        self._asked_s: OrderedDict[Name, float] = OrderedDict()
+        self._outdated_s = -math.inf
+
+    def add(self, name: Name, asked_s: float, now_s: float) -> float:
+        """Note the result of a lookup that began at `asked_s`; return for how long the kernel may remember it."""
+        while self._asked_s and self._has_expired(next(iter(self._asked_s)), now_s):
+            self._asked_s.popitem(last=False)
+        self.remove(name)
+        valid_s = asked_s + self._timeout_s - now_s
+        if valid_s <= 0 or asked_s <= self._outdated_s or len(self._asked_s) >= NAMES_MAX:
+            return 0.0
+        self._asked_s[name] = asked_s
+        return valid_s
+
+    def remove(self, name: Name) -> None:
+        """Note that the kernel no longer remembers a name as missing."""
+        self._asked_s.pop(name, None)
+
+    def note_change(self, changed_s: float) -> None:
+        """Note that another host may have created any name up to this time."""
+        self._outdated_s = max(self._outdated_s, changed_s)
+
+    def outdated(self, now_s: float) -> list[Name]:
+        """Return the names that the kernel has to forget."""
+        return [name for name in self._asked_s if self.is_outdated(name) and not self._has_expired(name, now_s)]
+
+    def is_outdated(self, name: Name) -> bool:
+        return self._asked_s.get(name, math.inf) <= self._outdated_s
+
+    def _has_expired(self, name: Name, now_s: float) -> bool:
+        return self._asked_s[name] + self._timeout_s + _KERNEL_LAG_S < now_s
