@@ -106,7 +106,7 @@ class Identity:
             with suppress(OSError, UnicodeError, Unavailable):  # `storage_check` reports a failing disk
                 for disk in map(blocks.disk, blocks.store.locations):
                     if disk.is_usable:
-                        await disk.change(_write, disk.path, self._text())
+                        await disk.change(_write_durably, disk.path, self._text())
                 self._are_older_locked_out = True
         return self._are_older_locked_out
 
@@ -123,6 +123,16 @@ def _write(path: str, text: str) -> None:
         fresh = file.with_name(f"{IDENTITY_FILE}.new")
         fresh.write_text(text)
         fresh.replace(file)
+
+
+def _write_durably(path: str, text: str) -> None:
+    _write(path, text)
+    for name in (IDENTITY_FILE, "."):
+        descriptor = os.open(Path(path, name), os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
 
 
 def _write_if_possible(path: str, text: str) -> None:
