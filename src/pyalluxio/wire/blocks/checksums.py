@@ -79,9 +79,9 @@ def _shift(length_bytes: int) -> int:
 
 
 @cache
-def _span_shifts() -> list[list[int]]:
+def _span_shifts(span_bytes: int) -> list[list[int]]:
     """Return `joined` for a whole span as tables: what each of the four bytes of the first checksum contributes."""
-    return [[joined(byte << place, 0, SPAN_BYTES) for byte in range(256)] for place in (0, 8, 16, 24)]
+    return [[joined(byte << place, 0, span_bytes) for byte in range(256)] for place in (0, 8, 16, 24)]
 
 
 def _product(left: int, right: int) -> int:
@@ -179,7 +179,7 @@ class Checksums:
         """Return the CRC32C of all bytes, from the stored checksums alone."""
         crc, per_span = 0, SPAN_BYTES // PIECE_BYTES
         spans, rest_bytes = divmod(self.length_bytes, SPAN_BYTES)
-        first, second, third, fourth = _span_shifts()
+        first, second, third, fourth = _span_shifts(SPAN_BYTES)
         for value in self._values[per_span - 1 : spans * per_span : per_span]:
             crc = first[crc & 255] ^ second[crc >> 8 & 255] ^ third[crc >> 16 & 255] ^ fourth[crc >> 24] ^ value
         return joined(crc, self._values[-1], rest_bytes) if rest_bytes else crc
