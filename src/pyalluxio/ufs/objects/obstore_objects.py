@@ -240,14 +240,16 @@ class ObstoreObjects(Objects):
         reader, attributes = await self._open_described(key, 0, length_max, 1)
         if reader is None:
             return None
-        async with reader:
-            found, content = reader.found, None
-            if found.length_bytes <= length_max:
-                reader.is_compared = self._md5_check.applies_to(found)
-                content = await reader.read(found.length_bytes)
         if with_attributes and attributes is None and reader.attributes is not None:
             attributes = self._attributes(reader.attributes)
-        return Fetched(found, content, attributes)
+        return Fetched(reader.found, await self._content_if_short(reader, length_max), attributes)
+
+    async def _content_if_short(self, reader: ObjectReader, length_max: int) -> bytes | None:
+        async with reader:
+            if reader.file_bytes > length_max:
+                return None
+            reader.is_compared = self._md5_check.applies_to(reader.found)
+            return await reader.read(reader.file_bytes)
 
     def _is_directory(self, attributes: Mapping[str, str]) -> bool:
         """Return whether an object with these attributes marks a directory, although its key has no slash."""

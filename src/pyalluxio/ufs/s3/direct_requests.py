@@ -24,6 +24,7 @@ from pyalluxio.ufs.objects.network import CONNECT_TIMEOUT_S, Network
 from pyalluxio.ufs.objects.objects import Stored
 from pyalluxio.ufs.objects.obstore_objects import READ_BYTES
 from pyalluxio.ufs.objects.packed_objects import stored_length
+from pyalluxio.ufs.s3.encryption import shows_opaque_etag
 from pyalluxio.ufs.s3.settings import S3Settings
 
 log = logging.getLogger(__name__)
@@ -156,7 +157,9 @@ class Reply:
             ) != expected:
                 raise ConnectionError("The reply has another range than the request.")
         modified_ms = int(parsedate_to_datetime(headers["last-modified"]).timestamp() * 1000)
-        self.found = Stored(key, length, modified_ms, headers["etag"].strip('"'))
+        self.found = Stored(
+            key, length, modified_ms, headers["etag"].strip('"'), is_hash_opaque=shows_opaque_etag(headers)
+        )
         return True
 
     def attributes(self, type_name: str) -> Attributes | None:

@@ -26,6 +26,12 @@ _OF_KMS = ("ServerSideEncryption", "SSEKMSKeyId", "BucketKeyEnabled")
 _KMS = "aws:kms"  # also the beginning of `aws:kms:dsse`
 
 
+def shows_opaque_etag(headers: Mapping[str, str]) -> bool:
+    """Like `has_opaque_etag`, for the headers of a reply."""
+    name = "x-amz-server-side-encryption"
+    return headers.get(name, "").startswith(_KMS) or f"{name}-customer-algorithm" in headers
+
+
 def has_opaque_etag(reply: Mapping[str, Any]) -> bool:
     """Return whether botocore's reply for an object shows an encryption under which the ETag is not the MD5."""
     return str(reply.get("ServerSideEncryption", "")).startswith(_KMS) or "SSECustomerAlgorithm" in reply

@@ -91,6 +91,7 @@ class S3Objects(ObstoreObjects):
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
+        self._was_tagged = False  # the object that was fetched last
         self.kept_keys = KeptKeys(self._head_to_extend)
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
@@ -257,7 +258,26 @@ class S3Objects(ObstoreObjects):
         return None if folder_of(found, self._settings.folder_suffix) else found
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
-        # Only botocore's reply is examined for the encryption and for tags, but it takes much more processor time.
+        direct = (await self._connected()).direct
+        if direct is None or direct.is_paused or not is_path(key) or (with_attributes and self._was_tagged):
+            return await self._fetch_by_libraries(key, length_max, with_attributes=with_attributes)
+        reader, attributes = await self._open_described(key, 0, length_max, 1)
+        if reader is None:
+            return None
+        found, is_direct = reader.found, reader.may_end_early
+        content = await self._content_if_short(reader, length_max)
+        if not is_direct or (with_attributes and attributes is None):  # obstore has hidden headers, or it has tags
+            self._was_tagged = is_direct
+            described = await self.describe(key, with_tags=False)
+            if described is None or described[0].content_hash != found.content_hash:
+                raise UfsFileChanged(f"{key} was replaced while it was being read. Open it again.")
+            found, attributes = described
+        if (are_md5 := self._settings.are_etags_md5) is not None:
+            found = replace(found, is_hash_opaque=not are_md5)
+        return Fetched(found, content, attributes)
+
+    async def _fetch_by_libraries(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
+        # Only botocore's reply shows the encryption and the tags, but it takes much more processor time.
         if not with_attributes and (is_opaque := self._assumed_opaque()) is not None:
             fetched = await super().fetch(key, length_max, with_attributes=False)
             return fetched and replace(fetched, found=replace(fetched.found, is_hash_opaque=is_opaque))
@@ -279,7 +299,8 @@ class S3Objects(ObstoreObjects):
             content = await self._md5_check.intact(found, content, fetch_again)
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
-        is_described = with_attributes or not reply.get("TagCount")
+        self._was_tagged = bool(reply.get("TagCount"))
+        is_described = with_attributes or not self._was_tagged
         return Fetched(found, content, await self.attributes_of(key, reply, with_tags=False) if is_described else None)
 
     async def _open_described(

@@ -34,6 +34,7 @@ IDLE_AFTER_S = 60.0
 REPLY_TIMEOUT_S = 2.0
 ADOPT_TIMEOUT_S = 10.0  # it waits for commits
 REPORT_S = 0.5
+ASK_S = 5.0  # between two calls that only ask for permits
 LEAVE_TIMEOUT_S = 1.0
 RETRY_SOON_S, RETRY_S = 0.05, 0.5
 UNSUPPORTED_RETRY_S = 5.0
@@ -71,7 +72,7 @@ class Renewals:
         self._replied_s = (0.0, -math.inf)  # when the last reply arrived, and the leader's time in it
         self._miss_count = 0
         self._misses_due = MISSES_MIN
-        self._read_s = self._missed_s = self._reported_s = -math.inf
+        self._read_s = self._missed_s = self._reported_s = self._asked_s = -math.inf
         self._is_idle = False  # the renewal under way will come too late to continue the lease
         self._is_report_due = asyncio.Event()
         self._is_step_due = asyncio.Event()
@@ -237,6 +238,9 @@ class Renewals:
                 listed.append(subject.decode(errors="replace"))
             elif (question := pb.Permit(user=subject[0], acls=subject[1])) not in listed:
                 listed.append(question)
+                if has_misses and boot_time_s() >= self._asked_s + ASK_S:  # all reads of that user wait for the answer
+                    self._asked_s = boot_time_s()
+                    self._is_report_due.set()
         self._count(sum(kind not in ("used", "opened") for kind, _ in notes) if has_misses else 0)
 
     def _count(self, miss_count: int) -> None:
