@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import os
 import random
 import time
 import uuid
@@ -42,6 +43,8 @@ from pyalluxio.worker.masters.report_calls import BLOCKS
 HOST, USER = "127.0.0.1", "root"
 HITS_PER_S, HIT_BYTES = 1000, 100_000  # of each worker
 HEARTBEAT_S, WORKER_LIST_S, STARTING_MAX = 1.0, 10.0, 20
+# Real workers report to standbys every second, too. That would take the leader's core on a small machine.
+STANDBY_HEARTBEAT_S = HEARTBEAT_S if len(os.sched_getaffinity(0)) > 4 else 8.0
 LATE = "renewals after the end of a lease"
 
 _counts: Counter[str] = Counter()  # answered calls by name, and LATE
@@ -256,7 +259,7 @@ class _Worker:
             request.acknowledgedReport = reply.acknowledgedReport
             rows_max = min(pace.share(pace.READ_ROWS, reply.workerCount), metrics.BATCH_ROWS_MAX)
 
-        await _every(HEARTBEAT_S, beat)
+        await _every(HEARTBEAT_S if master is self._masters[0] else STANDBY_HEARTBEAT_S, beat)
 
     def _fill(self, reads: Any, last_reply: Any, hit_count: int) -> None:
         count = min(pace.share(pace.HIT_PATHS, last_reply.holderCount), leases.REPORTED_MAX["used"], hit_count)

@@ -19,7 +19,7 @@ from bench.runner import Cell, Way, benchmark
 from bench.site import Child, Site
 
 WORKERS, CLIENTS, FOLDERS = 1000, 10_000, 50
-WARM_UP_S, MEASURED_S, WEEK_MS = 40, 20, 7 * 86_400_000
+WARM_UP_S, MEASURED_S, WEEK_MS = 70, 20, 7 * 86_400_000
 
 
 def imitated(site: Site, load: str) -> tuple[FullCache, list[Child]]:

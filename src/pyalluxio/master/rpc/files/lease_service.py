@@ -17,6 +17,7 @@ from pyalluxio.errors import AlluxioError, InvalidArgument, InvalidPath, NotLead
 from pyalluxio.fairness.token_bucket import TokenBucket
 from pyalluxio.master.leases import statuses
 from pyalluxio.master.leases.adoption import Adoption
+from pyalluxio.master.leases.ledger import Holder
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.supply import Outbox, Supply
 from pyalluxio.master.loop_budget import LoopBudget
@@ -40,6 +41,7 @@ from pyalluxio.wire.server.handlers import Call
 
 HOLDERS_MAX = 20_000
 STATUSES_MAX = 512  # in one reply
+TURN_WAIT_S = 1.0
 LISTINGS_MAX = 256
 REPLY_BYTES = 1 << 20
 STEP_BYTES = 32 << 10  # of statuses, between two turns of the event loop
@@ -69,6 +71,8 @@ class LeaseService:
         self._supply = supply
         self._objects = ObjectAttributes(master)
         self._grants = grants
+        self._is_filling = False
+        self._in_line: dict[int, None] = {}  # holders
         self._now_s = master.clock.monotonic_s
         self._block_size_bytes = conf.size_bytes("alluxio.user.block.size.bytes.default")
         self._opens = TokenBucket(
@@ -100,6 +104,8 @@ class LeaseService:
             await self._take(request.reads)
             if request.leadership == ledger.leadership and request.waitS > 0 and not (state.recalls or outbox.has_news):
                 await recalls.hold_back(holder, min(request.waitS, IDLE_WAIT_S))
+            if outbox.paths and self._is_filling:
+                await self._await_turn(holder, arrived_s + min(request.waitS, TURN_WAIT_S))
             fence.check()
             reply.serial = outbox.serial = outbox.serial + 1
             self._add_permits(reply, outbox, arrived_s)
@@ -208,10 +214,29 @@ class LeaseService:
                 listing.mountId, listing.askedS = context.mounts.mount_of(folder).mount_id, span.asked_s - arrived_s
                 reply.listings.append(listing)
 
+    async def _await_turn(self, holder: int, until_s: float) -> None:
+        """Wait while another reply gets its statuses. Those of a thousand workers at once would stall the leader."""
+        recalls, state = self._recalls, self._recalls.ledger.holders.get(holder)
+        try:
+            while self._is_filling and state and not state.recalls and (wait_s := until_s - self._now_s()) > 0.001:
+                self._in_line[holder] = None
+                await recalls.hold_back(holder, wait_s)
+        finally:
+            self._in_line.pop(holder, None)
+
     async def _add_statuses(self, reply: Any, worker_id: int, outbox: Outbox, arrived_s: float) -> None:
         state = self._recalls.ledger.holders.get(outbox.holder)
-        if state is None or outbox.trees or not outbox.paths:
+        if state is None or outbox.trees or not outbox.paths or self._is_filling:
             return
+        self._is_filling = True
+        try:
+            await self._take_statuses(reply, worker_id, outbox, state, arrived_s)
+        finally:
+            self._is_filling = False
+            for holder in list(islice(self._in_line, 2)):  # one may have nothing left to take
+                self._recalls.wake(holder)
+
+    async def _take_statuses(self, reply: Any, worker_id: int, outbox: Outbox, state: Holder, arrived_s: float) -> None:
         queued, size_bytes = list(islice(outbox.paths, STATUSES_MAX))[::-1], 0
         while queued and size_bytes < REPLY_BYTES and not state.recalls:  # a writer waits for those
             end_bytes = size_bytes + STEP_BYTES
