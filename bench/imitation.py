@@ -43,8 +43,8 @@ from pyalluxio.worker.masters.report_calls import BLOCKS
 HOST, USER = "127.0.0.1", "root"
 HITS_PER_S, HIT_BYTES = 1000, 100_000  # of each worker
 HEARTBEAT_S, WORKER_LIST_S, STARTING_MAX = 1.0, 10.0, 20
-# Real workers report to standbys every second, too. That would take the leader's core on a small machine.
-STANDBY_HEARTBEAT_S = HEARTBEAT_S if len(os.sched_getaffinity(0)) > 4 else 8.0
+# Beyond so many workers for each core, standbys get fewer heartbeats than real ones: they would take the leader's time.
+WORKERS_PER_CORE_MAX, SPARED_HEARTBEAT_S = 150, 8.0
 LATE = "renewals after the end of a lease"
 
 _counts: Counter[str] = Counter()  # answered calls by name, and LATE
@@ -59,6 +59,7 @@ class Plan(NamedTuple):
     client_count: int
     worker_count: int
     has_ages: bool = False  # each hit is reported as a revalidation, too
+    heartbeat_s: float = HEARTBEAT_S
 
 
 class _Calls(asyncio.Protocol):
@@ -209,7 +210,8 @@ class _Worker:
         self._pins = {"listId": 0, "version": 0}
 
     async def start(self, plan: Plan) -> None:
-        self._has_ages = plan.has_ages
+        self._has_ages, self._heartbeat_s = plan.has_ages, plan.heartbeat_s
+        self._is_crowded = plan.worker_count > WORKERS_PER_CORE_MAX * len(os.sched_getaffinity(0))
         address = {"host": self._host, **dict.fromkeys(("rpcPort", "dataPort", "webPort"), plan.worker_port)}
         self._leader = await _Channel().open(plan.ports[0])
         self._id = (await self._leader.call(BLOCKS, "GetWorkerId", workerNetAddress=address)).workerId
@@ -259,7 +261,9 @@ class _Worker:
             request.acknowledgedReport = reply.acknowledgedReport
             rows_max = min(pace.share(pace.READ_ROWS, reply.workerCount), metrics.BATCH_ROWS_MAX)
 
-        await _every(HEARTBEAT_S if master is self._masters[0] else STANDBY_HEARTBEAT_S, beat)
+        await _every(
+            SPARED_HEARTBEAT_S if self._is_crowded and master is not self._masters[0] else self._heartbeat_s, beat
+        )
 
     def _fill(self, reads: Any, last_reply: Any, hit_count: int) -> None:
         count = min(pace.share(pace.HIT_PATHS, last_reply.holderCount), leases.REPORTED_MAX["used"], hit_count)

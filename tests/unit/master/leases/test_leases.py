@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -451,3 +452,24 @@ async def test_no_answers(why: str, tmp_path: Any) -> None:
             assert not any(map(holder.find, paths * 20))
             await renewed(cluster)
         assert bool(journaled(cluster)) == (why in ("age 0", "full table"))
+
+
+async def test_workers_get_their_statuses_in_turn(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A thousand replies that are filled in one turn of the event loop would cost the master its leadership."""
+    monkeypatch.setattr(lease_service, "STEP_BYTES", 1)
+    async with leasing(disk, count=4) as (cluster, holders):
+        service, filled = holders[0]._service, []
+        fill = service._fill
+        service._fill = lambda status, context, worker_id, *rest: (
+            filled.append(worker_id),
+            fill(status, context, worker_id, *rest),
+        )
+        for holder in holders:
+            holder._service = service
+        paths = await cached(cluster, holders[0])
+        await renewed(cluster)
+        cluster.master.leases.demand.want("/m/set", cluster.clock.monotonic_s())
+        for holder, path in itertools.product(holders, paths):
+            cluster.master.leases.offer(holder.id, path)
+        await until(lambda: len(filled) >= len(holders) * len(paths))
+        assert len(list(itertools.groupby(filled[: len(holders) * len(paths)]))) == len(holders)
