@@ -454,10 +454,10 @@ async def test_no_answers(why: str, tmp_path: Any) -> None:
         assert bool(journaled(cluster)) == (why in ("age 0", "full table"))
 
 
-async def test_workers_get_their_statuses_in_turn(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_workers_get_their_statuses_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
     """A thousand replies that are filled in one turn of the event loop would cost the master its leadership."""
     monkeypatch.setattr(lease_service, "STEP_BYTES", 1)
-    async with leasing(disk, count=4) as (cluster, holders):
+    async with leasing(Disk(), count=4) as (cluster, holders):
         service, filled = holders[0]._service, []
         fill = service._fill
         service._fill = lambda status, context, worker_id, *rest: (
