@@ -315,6 +315,22 @@ class BlockMaster:
 
     def upkeep(self) -> Iterator[None]:
         """Detect lost workers, delete their locations, find orphaned blocks; yields wherever other work may run."""
+        now_ms = self._check_workers()
+        while self.registry.purge(SLICE_COUNT):
+            yield
+            now_ms = self._check_workers()  # millions of blocks take minutes
+        yield from self.registry.compact()
+        if self._is_state_replaced:
+            self._is_state_replaced = False
+            yield from self._find_unknown(now_ms)
+        while (unheld := self.holds.expire_one(self.clock.now_ms())) is not None:
+            self.free_unheld(unheld)
+            yield
+        yield from self._look_after_unknown(now_ms)
+        yield from self._find_orphaned_pages()
+
+    def _check_workers(self) -> int:
+        """Mark silent workers as lost if that is due, and return the time."""
         now_ms = self.clock.now_ms()
         self._notice_jump(now_ms)
         checked_ms = self._lost_checked_ms
@@ -327,17 +343,7 @@ class BlockMaster:
                     worker.address.rpc_port,
                     (now_ms - worker.last_contact_ms) // 1000,
                 )
-        while self.registry.purge(SLICE_COUNT):
-            yield
-        yield from self.registry.compact()
-        if self._is_state_replaced:
-            self._is_state_replaced = False
-            yield from self._find_unknown(now_ms)
-        while (unheld := self.holds.expire_one(self.clock.now_ms())) is not None:
-            self.free_unheld(unheld)
-            yield
-        yield from self._look_after_unknown(now_ms)
-        yield from self._find_orphaned_pages()
+        return now_ms
 
     def _find_orphaned_pages(self) -> Iterator[None]:
         """Find the partial blocks whose files were deleted or replaced. A standby checks all of them once it leads."""

@@ -549,3 +549,15 @@ def test_options_are_those_of_the_properties() -> None:
     assert BlockMasterOptions.of(conf_of(role="master")) == BlockMasterOptions()
     changed = conf_of({"alluxio.master.worker.timeout": "7s"}, role="master")
     assert BlockMasterOptions.of(changed).worker_timeout_ms == 7000
+
+
+async def test_a_worker_is_found_lost_while_the_blocks_of_another_are_purged() -> None:
+    """Millions of blocks take minutes, which would pass for a jump of the clock, and hide the next failure."""
+    master = Fixture()
+    registry = master.blocks.registry
+    await master.registered(block_ids=[1])
+    slices_left = iter(range(40, -1, -1))
+    registry.purge = lambda count_max: next(slices_left)
+    for _ in master.blocks.upkeep():
+        master.clock.ms += 10_000
+    assert registry.in_state(WorkerState.LIVE) == []
