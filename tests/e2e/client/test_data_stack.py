@@ -104,4 +104,5 @@ def test_programs_of_the_manual(conf: Path) -> None:
 
 
 def test_every_example_is_run() -> None:
-    assert {file.stem for file in EXAMPLES.glob("*.py")} == {*PRINTED, "training_loop", "read_twice"}  # test_up.py
+    elsewhere = {"read_twice", "fine_tune"}  # test_up.py, test_training_job.py
+    assert {file.stem for file in EXAMPLES.glob("*.py")} == {*PRINTED, "training_loop", *elsewhere}

@@ -417,6 +417,11 @@ class ObjectReader(UfsReader):
         self._rest = memoryview(b"")
 
     @property
+    def stream(self) -> Any:
+        """The reply from which the next bytes come."""
+        return self._stream
+
+    @property
     def md5(self) -> str:
         return "" if self.is_compared or self._was_compared else self._objects._md5_check.md5_of(self.found)
 

@@ -164,9 +164,10 @@ class Reply:
 
     def attributes(self, type_name: str) -> Attributes | None:
         """Return the attributes of the object; None if it has tags, which take another request."""
+        return self.without_tags(type_name) if self._exchange.headers.get("x-amz-tagging-count", "0") == "0" else None
+
+    def without_tags(self, type_name: str) -> Attributes:
         headers = self._exchange.headers
-        if headers.get("x-amz-tagging-count", "0") != "0":
-            return None
         named = {name.removeprefix(USER_PREFIX): text for name, text in headers.items() if name.startswith(USER_PREFIX)}
         return metadata_names.of_stored(headers, named, type_name)
 

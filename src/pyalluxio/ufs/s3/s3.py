@@ -91,7 +91,6 @@ class S3Objects(ObstoreObjects):
         self._stores_crc32c: bool | None = None if settings.type_name == "s3" else False  # Google has its own
         self._listed_etags = ListedEtags(settings.bucket, self.ask)
         self._looked_up_etags = LookedUpEtags()
-        self._was_tagged = False  # the object that was fetched last
         self.kept_keys = KeptKeys(self._head_to_extend)
         if settings.are_etags_md5 is False or settings.expects_kms or settings.bucket.endswith(EXPRESS):
             self._md5_check.disable()
@@ -259,19 +258,20 @@ class S3Objects(ObstoreObjects):
 
     async def fetch(self, key: str, length_max: int, *, with_attributes: bool) -> Fetched | None:
         direct = (await self._connected()).direct
-        if direct is None or direct.is_paused or not is_path(key) or (with_attributes and self._was_tagged):
+        if direct is None or direct.is_paused or not is_path(key):
             return await self._fetch_by_libraries(key, length_max, with_attributes=with_attributes)
         reader, attributes = await self._open_described(key, 0, length_max, 1)
         if reader is None:
             return None
-        found, is_direct = reader.found, reader.may_end_early
+        found, reply = reader.found, reader.stream
         content = await self._content_if_short(reader, length_max)
-        if not is_direct or (with_attributes and attributes is None):  # obstore has hidden headers, or it has tags
-            self._was_tagged = is_direct
+        if not isinstance(reply, Reply):  # obstore has repeated the request, and hides some headers
             described = await self.describe(key, with_tags=False)
             if described is None or described[0].content_hash != found.content_hash:
                 raise UfsFileChanged(f"{key} was replaced while it was being read. Open it again.")
             found, attributes = described
+        elif with_attributes and attributes is None:
+            attributes = await self._with_tags(key, reply.without_tags(self.type_name))
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
         return Fetched(found, content, attributes)
@@ -299,8 +299,7 @@ class S3Objects(ObstoreObjects):
             content = await self._md5_check.intact(found, content, fetch_again)
         if (are_md5 := self._settings.are_etags_md5) is not None:
             found = replace(found, is_hash_opaque=not are_md5)
-        self._was_tagged = bool(reply.get("TagCount"))
-        is_described = with_attributes or not self._was_tagged
+        is_described = with_attributes or not reply.get("TagCount")
         return Fetched(found, content, await self.attributes_of(key, reply, with_tags=False) if is_described else None)
 
     async def _open_described(
@@ -554,7 +553,10 @@ class S3Objects(ObstoreObjects):
     async def attributes_of(self, key: str, reply: Any, *, with_tags: bool) -> Attributes:
         """Return the attributes in the reply to a HEAD request; without the tags if they may not be read."""
         attributes = of_reply(reply, self.type_name)
-        if not self._has_tags or not (with_tags or reply.get("TagCount")):
+        return await self._with_tags(key, attributes) if with_tags or reply.get("TagCount") else attributes
+
+    async def _with_tags(self, key: str, attributes: Attributes) -> Attributes:
+        if not self._has_tags:
             return attributes
         try:
             tags = (await self.ask("get_object_tagging", key, Key=key)).get("TagSet", ())
