@@ -43,9 +43,16 @@ def test_a_split_write_stays_whole_while_the_mount_restarts() -> None:
     assert log.take_due(DELAY_S) == 10
 
 
+def test_a_line_after_a_write_of_almost_a_whole_request_stays_whole() -> None:
+    log = log_with(PAGESIZE - 100)
+    log.add(PAGESIZE, TRANSFER_BYTES_MAX - 3, 0)
+    log.add(log.next_offset, 3, 0)
+    assert log.bytes_to_free() == log.length - 3
+
+
 def test_direct_io_splits_a_write_at_the_pages_of_its_buffer() -> None:
     log = log_with(10)
-    log.add(110, TRANSFER_BYTES_MAX - 48, DELAY_S)
+    log.add(110, TRANSFER_BYTES_MAX - 48, DELAY_S, is_direct=True)
     assert log.take_due(DELAY_S) == 10
 
 

@@ -87,13 +87,13 @@ class Log(Struct, array_like=True, gc=False):
         """That of the unsettled bytes."""
         return Mark(self.mark.writer_id, self.mark.sequence + self.unsettled_bytes)
 
-    def add(self, offset: int, count: int, now_s: float) -> None:
+    def add(self, offset: int, count: int, now_s: float, *, is_direct: bool = False) -> None:
         """Note a write at what the kernel takes for the end of the file."""
         self.is_overtaken |= offset != self.base.size_bytes + self.length
         if self.whole_bytes == self.length or now_s > self.written_s + SPLIT_WRITE_S:
             self.whole_bytes, self.split_since_s = self.length, now_s
         self.length, self.next_offset, self.written_s = self.length + count, offset + count, now_s
-        if self.next_offset % mmap.PAGESIZE and count <= TRANSFER_BYTES_MAX - mmap.PAGESIZE:
+        if self.next_offset % mmap.PAGESIZE and not (is_direct and count > TRANSFER_BYTES_MAX - mmap.PAGESIZE):
             self.whole_bytes = self.length
         if self.due_s is None:
             self.due_s = now_s + DELAY_S

@@ -108,14 +108,14 @@ class Appender:
         if self._tail.is_staged:
             self._use(await self._copied(self._tail.descriptor, 0, self.log.length, is_staged=False))
 
-    def add(self, offset: int, data: bytes | memoryview) -> None:
+    def add(self, offset: int, data: bytes | memoryview, *, is_direct: bool) -> None:
         """Take a write. The caller must not wait for anything between this and its reply."""
         log, node = self.log, self._node
         if not self._tail.is_staged:
             self._tail.write(log.length, data)
         if not log.length and not log.is_overtaken:  # the node may have grown since `prepare`
             log.base = node.attributes.version
-        log.add(offset, len(data), monotonic())
+        log.add(offset, len(data), monotonic(), is_direct=is_direct)
         self._tail.reserve(log.length)
         self._update_node()
 

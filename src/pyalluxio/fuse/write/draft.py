@@ -153,7 +153,7 @@ class Draft:
         is_at_end = is_log and offset in (node.attributes.size_bytes, appender and appender.log.next_offset)
         is_append = not is_mapped and (bool(flags & os.O_APPEND) or is_at_end)
         if is_append and self._is_timer_storing and appender is not None and appender.fits_in_memory(len(data)):
-            self._add(appender, call, offset, data)  # a program that logs does not wait for the cluster
+            self._add(appender, call, offset, data, flags)  # a program that logs does not wait for the cluster
             return
 
         async def write() -> None:
@@ -161,7 +161,7 @@ class Draft:
                 return
             is_stored = not node.is_dirty and not node.is_deleted and node.attributes.is_complete
             if is_append and (is_stored or self.only_appends):
-                await self._append(call, offset, data)
+                await self._append(call, offset, data, flags)
                 return
             await self._end_appends()
             node.is_dirty |= is_mapped
@@ -561,7 +561,7 @@ class Draft:
 
     # --- appending ----------------------------------------------------------------------------------------------------
 
-    async def _append(self, call: Write, offset: int, data: bytes | memoryview) -> None:
+    async def _append(self, call: Write, offset: int, data: bytes | memoryview, flags: int) -> None:
         self.state.check_unpublished()
         self.state.check_gap(0, 0)
         if self._appender is None:
@@ -572,11 +572,11 @@ class Draft:
             await appender.prepare()
         if not await appender.make_room(data):
             await appender.store_for_room(self._rewrite)
-        self._add(appender, call, offset, data)
+        self._add(appender, call, offset, data, flags)
 
-    def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview) -> None:
+    def _add(self, appender: Appender, call: Write, offset: int, data: bytes | memoryview, flags: int) -> None:
         if data and call.begin():
-            appender.add(offset, data)
+            appender.add(offset, data, is_direct=self._tree.options.direct_io or bool(flags & os.O_DIRECT))
             self._changed(self._node.attributes.size_bytes)
             self.resume()
 
