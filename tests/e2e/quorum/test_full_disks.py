@@ -153,9 +153,10 @@ def test_an_only_master_with_a_full_disk_serves_reads_and_shows_its_problems(tmp
 
 def own_inodes(folder: Path) -> None:
     disk = small_disk(folder / "c/master1", "128m")
-    for name in ("removed", "unmounted"):
+    # The store shrinks in steps of 4 MB, and may do so between the two commands. So the last one frees a whole step.
+    for name, count in (("removed", 1000), ("unmounted", 7000)):
         (folder / name / "all").mkdir(parents=True)
-        for number in range(3000):
+        for number in range(count):
             (folder / name / "all" / f"{number:0250}").touch()
     with cluster.running(folder / "c", workers=0) as one, one.file_system() as fs:
         for name in ("removed", "unmounted"):
@@ -173,7 +174,7 @@ def own_inodes(folder: Path) -> None:
         one.master.start()
         left = [each.path for each in fs.list_status("/", recursive=True, load_metadata_type="NEVER")]
         assert sorted(left) == ["/own", "/own/new", "/removed"]
-    assert len(list((folder / "removed/all").iterdir())) == 3000
+    assert len(list((folder / "removed/all").iterdir())) == 1000
 
 
 def can_write(fs: FileSystem) -> bool:
