@@ -130,6 +130,7 @@ class Disks:
             **{name: partial(self._change_name, getattr(os, name)) for name in ("unlink", "rename", "link")},
             "open": self._open,
             "close": self._close,
+            "fsync": lambda descriptor: None,  # nothing is lost without it
             "pwrite": self._pwrite,
             "preadv": self._preadv,
             "RWF_NOWAIT": True,  # or the C library would be asked

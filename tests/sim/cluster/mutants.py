@@ -318,7 +318,7 @@ def missing_names_last_as_long_as_files() -> list[Change]:
 @mutant("absence without the bucket's word", *OUTAGES, run=SharedCluster)
 def unlisted_directory_counts_as_known() -> list[Change]:
     """During an outage, the namespace is taken for all that the bucket has."""
-    return [(KnownNames, "has_all", lambda self, context, path: True)]
+    return [(KnownNames, "has_all", lambda self, found: True)]
 
 
 # --- clients ---------------------------------------------------------------------------------------------------------
