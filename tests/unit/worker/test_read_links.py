@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import gc
 import os
 import random
 import ssl
@@ -268,12 +269,13 @@ async def test_a_hit_takes_few_calls_and_nothing_else(
 
         for hit in (site.link.path(b"/small", 0, 30_000), site.link.block(A, 0, 30_000, CACHED_ONLY)):
             calls.clear()
+            gc.collect()  # the callbacks and finalizers of a collection would count as calls
             sys.setprofile(note)
             try:
                 assert (await hit).data == SMALL[:30_000]
             finally:
                 sys.setprofile(None)
-            assert 0 < len(calls) <= calls_max, calls
+            assert 0 < len(calls) <= calls_max, " ".join(calls)
 
 
 async def test_a_hanging_disk_delays_no_other_reader(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
