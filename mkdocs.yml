@@ -101,6 +101,7 @@ nav:
   - Deploy:
       - Set up a cluster:
           - Sizing: operate/sizing.md
+          - On one machine: operate/one-machine.md
           - Install on hosts: operate/install.md
           - Containers: operate/containers.md
           - Kubernetes: operate/kubernetes.md

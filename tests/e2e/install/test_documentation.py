@@ -19,8 +19,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.hosts, pytest.mark.full]
 ROOT = Path(__file__).resolve().parents[3]
 FOLDER = f"{HOME}/alluxio"
 TIMEOUT_S = 600.0
-# What CI calls, and what runs here.
-NOT_AGAIN = "bin/test\n"  # test_first_minutes.py types the blocks with `alluxio up`, which need pandas and a bucket
 
 
 @pytest.fixture(scope="module")
@@ -58,16 +56,14 @@ def type_as_shown(network: Network, block: pages.Block, typed: pages.Typed, fold
 
 
 @pytest.mark.parametrize("network", [["h1"]], indirect=True, ids=["one host"])
-def test_readme(network: Network) -> None:
-    """The first page for new users; each section is typed in its own terminal."""
+def test_one_machine_page(network: Network) -> None:
+    """A new operator's first clusters; each section is typed in its own terminal."""
     host = network["h1"]
     unpacked = host.run("tar -xzf pyalluxio-*.tar.gz && mv pyalluxio-*/ alluxio")
     assert unpacked.returncode == 0, unpacked.stdout
     typed = 0
     heading = ""
-    for block in pages.blocks((ROOT / "README.md").read_text()):
-        if block.mark not in ("sh", "python") or block.text == NOT_AGAIN or "alluxio up" in block.text:
-            continue
+    for block in pages.blocks((ROOT / "docs/operate/one-machine.md").read_text()):
         if block.heading != heading:
             host.run("rm -f ~/exported")
             heading = block.heading
@@ -87,7 +83,7 @@ def run_block(host: Host, block: pages.Block) -> None:
         # As docs/operate/python-client.md says for hosts without a network.
         shell += "PYTHONPATH=$(echo lib/*-python3.*) python3 ~/block.py"
     done = host.run(shell, TIMEOUT_S)
-    assert done.returncode == 0, f"README.md, line {block.line}:\n{block.text}\n{done.stdout}"
+    assert done.returncode == 0, f"line {block.line}:\n{block.text}\n{done.stdout}"
 
 
 @pytest.mark.parametrize("network", [["h1", "h2", "h3"]], indirect=True, ids=["three masters"])

@@ -83,9 +83,9 @@ def test_first_five_minutes(shell: Shell) -> None:
 
 
 def test_readme(shell: Shell) -> None:
-    """Its first screen promises a second read in two commands, and the same start for a bucket."""
+    """Its first screen promises a second read in one command, and the same start for a bucket."""
     blocks = pages.blocks((ROOT / "README.md").read_text())
     demo, bucket = check_typed(shell, blocks, lambda block: "alluxio up" in block.text)
-    assert re.search(r"first read: 480,000 rows .*\nsecond read: 480,000 rows", demo)
+    assert re.search(r"first read, from the storage +[\d.]+ s\n +second read, from the cache +[\d.]+ s", demo)
     assert "s3://my-bucket is cached on this host" in bucket
     assert "Stopped the cache" in bucket

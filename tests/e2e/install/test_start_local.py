@@ -226,10 +226,10 @@ def test_too_many_masters_are_not_promised(tmp_path: Path) -> None:
     assert not (tmp_path / "c").exists()
 
 
-def test_the_readme_works_as_written(tmp_path: Path) -> None:
+def test_the_manual_works_as_written(tmp_path: Path) -> None:
     """The first thing that a newcomer copies; only the port is this cluster's."""
-    readme = (ROOT / "README.md").read_text()
-    using = readme.split("## Use it")[1].split("\n## ")[0]
+    page = (ROOT / "docs/operate/one-machine.md").read_text()
+    using = page.split("## Use it")[1].split("\n## ")[0]
     blocks = re.findall(r"^```(\w+)\n(.*?)^```$", using, re.MULTILINE | re.DOTALL)
     commands = "".join(text for kind, text in blocks if kind == "sh")
     (program,) = (text for kind, text in blocks if kind == "python")
@@ -359,7 +359,7 @@ def test_local_without_options_prepares_a_new_installation(installation: dict[st
 
 
 def test_quickstart_passes_its_test_and_reports_the_second_time(tmp_path: Path) -> None:
-    """The README's first command."""
+    """The first command of docs/operate/one-machine.md."""
     folder = tmp_path / "cluster"
     with stopped_at_the_end(folder):
         first = alluxio("quickstart", "--dir", folder)

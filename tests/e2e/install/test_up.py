@@ -6,6 +6,7 @@ import contextlib
 import io
 import json
 import os
+import re
 import shlex
 import signal
 import socket
@@ -309,6 +310,20 @@ def test_mounted_folder(user: User, s3: S3Server, bucket: str) -> None:
         mounted.finish(writer)
         host.run("alluxio up; cd 'new/my data'; test ! -e unfinished; flock --nonblock written true")
         assert host.run("cat 'new/my data/written'; alluxio down > /dev/null") == "x\n"
+
+
+def test_demo(user: User) -> None:
+    """The README's command must not call a hit a first read when it is repeated, or touch what the user has stored."""
+
+    def first_read_s() -> float:
+        (seconds,) = re.findall(r"from the storage +(\S+) s\n +second read, from the cache", user.up("--demo"))
+        return float(seconds)
+
+    assert first_read_s() > 2, "the storage's limit does not allow that"
+    assert put(user, "demo/trips.csv", b"mine") == 200
+    assert first_read_s() > 2
+    assert get(user, "demo/trips.csv") == b"mine"
+    assert b"trial" not in get(user, "") and not (user.folder / "trial").exists()
 
 
 @mounted.needs_fuse

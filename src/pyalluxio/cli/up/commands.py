@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
+import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -54,7 +55,7 @@ folder_option = click.option(
 
 @click.command(context_settings=HELP_NAMES)
 @click.argument("url", metavar="[STORAGE]", required=False)
-@click.option("--demo", is_flag=True, help="In place of STORAGE: a sample table in a slow storage.")
+@click.option("--demo", is_flag=True, help="In place of STORAGE: time two reads of a table in a slow storage.")
 @click.option("--mount", "mount_at", metavar="DIR", help="Also show the storage in this local folder.")
 @click.option(
     "-o", "mount_options", multiple=True, metavar="OPTIONS", help="For the folder of --mount, as for `fuse mount`."
@@ -175,6 +176,25 @@ def up(
     if advice := environment.advice_on_proxy(HOST):
         report(advice)
     click.echo(_summary(cache, storage, is_found=_is_found(cache, of_user)))
+    if demo:
+        _show_two_reads(folder)
+
+
+def _show_two_reads(folder: Path) -> None:
+    """Time a first and a second read of a new copy of the sample, since the user may have read or changed the other."""
+    with HostCache.locked(folder, report) as cache:
+        copy = folder / "trial"
+        try:
+            content = slow_storage.write_sample(copy).read_bytes()
+            trial = cache.call(partial(slow_storage.read_twice, folder=copy, content=content))
+        except (AlluxioError, OSError) as error:
+            report(f"Warning: The cache runs, but reading a sample through it failed. {error}")
+            return
+        finally:
+            shutil.rmtree(copy, ignore_errors=True)
+    click.echo(f"\n{trial.describe()}")
+    if not trial.is_intact:
+        click.get_current_context().exit(1)
 
 
 def _age_option(max_age: str) -> str:

@@ -6,6 +6,7 @@ cluster, its folder has:
     DIR/up.json     the storages, the mounted folders, and a digest of the credentials that the servers have
     DIR/uploads/    the storage for parts of multipart uploads
     DIR/demo/       the sample of `--demo`
+    DIR/trial/      a copy of it, while `--demo` times two reads
 """
 
 from __future__ import annotations
