@@ -150,6 +150,7 @@ nav:
           - Spark, Hadoop, Trino: reference/rules/clients.md
           - Containers: reference/rules/containers.md
           - The S3 endpoint: reference/rules/s3.md
+          - Training and serving: reference/rules/training.md
           - Loads: reference/rules/loading.md
           - Copies and moves: reference/rules/copying.md
           - Hedging: reference/rules/stragglers.md
