@@ -1,4 +1,4 @@
-"""As much of Kubernetes' API server, on loopback, as helm needs to `lookup` a Secret while it renders a chart."""
+"""As much of Kubernetes' API server, on loopback, as helm needs to `lookup` objects while it renders a chart."""
 
 from __future__ import annotations
 
@@ -11,11 +11,24 @@ from typing import Any
 from urllib.parse import urlsplit
 
 _KINDS = {
-    "v1": ("Secret", "ConfigMap", "Service", "Pod"),
-    "apps/v1": ("StatefulSet", "Deployment"),
+    "v1": ("Secret", "ConfigMap", "Service", "Pod", "ServiceAccount"),
+    "apps/v1": ("StatefulSet", "Deployment", "DaemonSet"),
     "batch/v1": ("Job",),
     "policy/v1": ("PodDisruptionBudget",),
+    "storage.k8s.io/v1": ("StorageClass", "CSIDriver"),
+    "rbac.authorization.k8s.io/v1": ("ClusterRole", "ClusterRoleBinding"),
 }
+_OF_THE_CLUSTER = (*_KINDS["storage.k8s.io/v1"], *_KINDS["rbac.authorization.k8s.io/v1"])
+
+
+def _group_path(version: str) -> str:
+    return "/api/v1" if version == "v1" else f"/apis/{version}"
+
+
+def _plural(kind: str) -> str:
+    return kind.lower() + ("es" if kind.endswith("s") else "s")
+
+
 _DISCOVERY: dict[str, Any] = {
     "/version": {"major": "1", "minor": "33", "gitVersion": "v1.33.0"},
     "/api": {"kind": "APIVersions", "versions": ["v1"]},
@@ -28,10 +41,12 @@ _DISCOVERY: dict[str, Any] = {
         ],
     },
     **{
-        "/api/v1" if version == "v1" else f"/apis/{version}": {
+        _group_path(version): {
             "kind": "APIResourceList",
             "groupVersion": version,
-            "resources": [{"name": f"{kind.lower()}s", "namespaced": True, "kind": kind} for kind in kinds],
+            "resources": [
+                {"name": _plural(kind), "namespaced": kind not in _OF_THE_CLUSTER, "kind": kind} for kind in kinds
+            ],
         }
         for version, kinds in _KINDS.items()
     },
@@ -41,12 +56,14 @@ _NOT_FOUND = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason
 
 @contextlib.contextmanager
 def options_for(objects: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
-    """Serve the Secrets among `objects`; yield the options with which `helm template` asks for them."""
-    answers = _DISCOVERY | {
-        f"/api/v1/namespaces/{each['metadata']['namespace']}/secrets/{each['metadata']['name']}": each
-        for each in objects.values()
-        if each["kind"] == "Secret"
-    }
+    """Serve `objects`; yield the options with which `helm template` asks for them."""
+    answers = dict(_DISCOVERY)
+    for each in objects.values():
+        kind, version, metadata = each["kind"], each["apiVersion"], each["metadata"]
+        scope = "" if kind in _OF_THE_CLUSTER else f"/namespaces/{metadata['namespace']}"
+        path = f"{_group_path(version)}{scope}/{_plural(kind)}"
+        answers[f"{path}/{metadata['name']}"] = {**each, "metadata": {**metadata, "uid": f"uid-{metadata['name']}"}}
+        answers.setdefault(path, {"kind": f"{kind}List", "apiVersion": version, "items": []})["items"].append(each)
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -63,6 +80,6 @@ def options_for(objects: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:
             address = f"--kube-apiserver=http://127.0.0.1:{server.server_port}"
-            yield address, "--dry-run=server", "--disable-openapi-validation", "--take-ownership"
+            yield address, "--dry-run=server", "--disable-openapi-validation", "--is-upgrade"
         finally:
             server.shutdown()

@@ -58,7 +58,7 @@ def helm(*words: str, values: Mapping[str, Any], chart: Path = CHART) -> str:
 def render(values: Mapping[str, Any], existing: Mapping[str, Manifest] | None = None) -> dict[str, Manifest]:
     """Return the chart's objects, hooks included, by names such as "StatefulSet/alluxio-master".
 
-    existing  the objects that the chart's `lookup` finds, as in an upgrade
+    existing  the objects that the chart's `lookup` finds, which makes this an upgrade
     """
     with nullcontext(()) if existing is None else api_server.options_for(existing) as options:
         found = [each for each in yaml.safe_load_all(helm("template", "cache", *options, values=values)) if each]

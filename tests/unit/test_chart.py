@@ -47,10 +47,11 @@ def test_pods_are_consistent_and_unprivileged(everything: dict[str, Manifest]) -
     """Namespaces with the `restricted` security standard reject other pods, and all reject a mount without a volume."""
     claims = {"journal", "tier1-0", "tier1-1"}
     specs = list(pod_specs(everything))
-    assert len(specs) == 5
+    assert len(specs) == 6
     for spec in specs:
         assert spec["securityContext"]["runAsNonRoot"] and spec["securityContext"]["runAsUser"] == 1_000_680_000
         assert spec["enableServiceLinks"] is False
+        mounted = set()
         for container in (*spec.get("initContainers", ()), *spec["containers"]):
             assert container["image"] == "pyalluxio:20260101"
             assert container["securityContext"] == {
@@ -58,8 +59,8 @@ def test_pods_are_consistent_and_unprivileged(everything: dict[str, Manifest]) -
                 "readOnlyRootFilesystem": True,
                 "capabilities": {"drop": ["ALL"]},
             }
-            mounted = {mount["name"] for mount in container["volumeMounts"]}
-            assert mounted - claims == {volume["name"] for volume in spec["volumes"]}
+            mounted |= {mount["name"] for mount in container["volumeMounts"]}
+        assert mounted - claims == {volume["name"] for volume in spec["volumes"]}
 
 
 def test_services_and_budgets_select_the_pods_of_their_role_only(everything: dict[str, Manifest]) -> None:

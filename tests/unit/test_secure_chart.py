@@ -71,6 +71,7 @@ def test_an_upgrade_keeps_the_certificates_until_they_are_due(installed: dict[st
     aged["Secret/alluxio-worker"]["data"]["tls.facts"] = base64.b64encode(json.dumps(facts).encode()).decode()
     upgraded = helm.render(SECURE, existing=aged)
     assert [name for name in installed if upgraded[name] != installed[name]] == ["Secret/alluxio-worker"]
+    assert upgraded["Secret/alluxio-check-worker"]["data"] == upgraded["Secret/alluxio-worker"]["data"]
     renewed = authority.parse_certificate(entry(upgraded, "worker", "tls.crt"))
     assert authority.is_signed_by(renewed, entry(installed, "authority", "ca.pem"))
 
@@ -91,7 +92,7 @@ def test_existing_secrets_are_mounted(tmp_path: Path) -> None:
     secrets = [
         each["secret"]["secretName"] for spec in pod_specs(objects) for each in spec["volumes"] if each["name"] == "tls"
     ]
-    assert sorted(secrets) == ["nodes"] * 4 + ["s3"]
+    assert sorted(secrets) == ["nodes"] * 7 + ["s3"] * 2
     worker = configuration(objects, "alluxio-worker", tmp_path)
     assert (worker.text(tls.KEY), worker.text(RULE)) == ("/etc/alluxio-tls/tls.key", "*")
 

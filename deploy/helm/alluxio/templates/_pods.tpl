@@ -12,6 +12,7 @@
 {{- end -}}
 {{- /* A changed configuration changes the checksum, which restarts the pods of this role. */ -}}
 {{- $checksum := dict "checksum/configuration" (include "alluxio.files" . | sha256sum) -}}
+{{- $_ := set $annotations "kubectl.kubernetes.io/default-container" (trimPrefix "csi-" $role) -}}
 labels:
   {{- merge (include "alluxio.selector" . | fromYaml) ($own.podLabels | default dict) | toYaml | nindent 2 }}
 annotations:
@@ -114,6 +115,9 @@ env:
   - name: ALLUXIO_LOCALITY_NODE
     valueFrom: {fieldRef: {fieldPath: status.hostIP}}
   {{- end }}
+  {{- if not ($own.env).ALLUXIO_CONF_DIR }}
+  - {{ include "alluxio.keptConfiguration" $ }}
+  {{- end }}
   {{- range $name, $value := $own.env }}
   - name: {{ quote $name }}
     {{- /* Kubernetes replaces $(NAME), and reads $$ as $. */}}
@@ -142,11 +146,41 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
+{{/*
+The init container that copies a pod's configuration once; takes the context and the resources of the main container.
+
+An upgrade changes the files in /etc/alluxio of all pods at once. That is right for certificates. But with a wrong
+property, no old pod could restart its container or drain its worker. The copy is on disk and is never replaced, since
+init containers run again after the node's reboot.
+*/}}
+{{- define "alluxio.keepConfiguration" -}}
+- name: keep-configuration
+  command:
+    - sh
+    - -ec
+    - |
+      cd /etc/alluxio-kept
+      for file in log.properties alluxio-site.properties; do
+        if [ ! -e $file ]; then cp -f /etc/alluxio/$file .new; sync .new; mv .new $file; fi
+      done
+  {{- include "alluxio.image" (index . 0) | nindent 2 }}
+  resources: {{ toJson (index . 1 | default dict) }}
+  volumeMounts:
+    - {name: configuration, mountPath: /etc/alluxio, readOnly: true}
+    - {name: kept, mountPath: /etc/alluxio-kept}
+{{- end }}
+
+{{/* The variable that selects the copy. While there is none, a process falls back to /etc/alluxio. */}}
+{{- define "alluxio.keptConfiguration" -}}
+{name: ALLUXIO_CONF_DIR, value: /etc/alluxio-kept}
+{{- end }}
+
 {{/* What any command needs: the configuration, certificates, and folders to write to. */}}
 {{- define "alluxio.clientMounts" -}}
 {{- $ := index . 0 -}}
 {{- $role := index . 1 -}}
 - {name: configuration, mountPath: /etc/alluxio, readOnly: true}
+- {name: kept, mountPath: /etc/alluxio-kept, readOnly: true}
 - {name: home, mountPath: /var/lib/alluxio}
 - {name: tmp, mountPath: /tmp}
 {{- include "alluxio.secureMounts" . }}
@@ -163,10 +197,11 @@ volumeMounts:
 {{- $role := index . 1 -}}
 - name: configuration
   secret:
-    secretName: {{ include "alluxio.name" $ }}-{{ $role }}
+    secretName: {{ include "alluxio.name" $ }}-{{ if has "check" (slice . 2) }}check-{{ end }}{{ $role }}
     defaultMode: {{ include "alluxio.secretMode" $ }}
     {{- /* A hook may run before the chart's objects exist. */}}
     optional: {{ has "hook" (slice . 2) }}
+- {name: kept, emptyDir: {}}
 - {name: home, emptyDir: {}}
 - {name: tmp, emptyDir: {}}
 {{- include "alluxio.secureVolumes" . }}
@@ -190,6 +225,29 @@ volumeMounts:
 - name: mount-{{ $number }}
   persistentVolumeClaim: {claimName: {{ quote $mount.name }}}
 {{- end }}
+{{- end }}
+
+{{- define "alluxio.keysVolume" -}}
+{{- if .Values.proxy.keysSecret }}
+- name: keys
+  secret:
+    secretName: {{ quote .Values.proxy.keysSecret }}
+    defaultMode: {{ include "alluxio.secretMode" . }}
+    items: [{key: keys, path: keys}]
+{{- end }}
+{{- end }}
+
+{{- define "alluxio.masterClaims" -}}
+- metadata:
+    name: journal
+  spec:
+    accessModes: {{ toJson .Values.journal.accessModes }}
+    {{- with .Values.journal.storageClass }}
+    storageClassName: {{ quote . }}
+    {{- end }}
+    resources:
+      requests:
+        storage: {{ quote .Values.journal.size }}
 {{- end }}
 
 {{/* Kubernetes has no certificate for mutual TLS, so then a command in the container asks the same pages. */}}
@@ -227,11 +285,24 @@ containers:
   - name: command
     args: {{ toJson (index . 1) }}
     {{- include "alluxio.image" $ | nindent 4 }}
-    resources:
-      requests: {cpu: 100m, memory: 128Mi}
-      limits: {memory: 512Mi}
+    resources: {{ include "alluxio.commandResources" $ }}
     volumeMounts:
       {{- include "alluxio.clientMounts" (list $ "master") | nindent 6 }}
 volumes:
   {{- include "alluxio.clientVolumes" (list $ "master" "hook") | nindent 2 }}
+{{- end }}
+
+{{- define "alluxio.commandResources" -}}
+{requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
+{{- end }}
+
+{{/* The spec of a hook's Job, up to the spec of its pod. A failed one stays for an hour, for its log. */}}
+{{- define "alluxio.hookJob" -}}
+backoffLimit: 0
+activeDeadlineSeconds: 240
+ttlSecondsAfterFinished: 3600
+template:
+  metadata:
+    labels:
+      {{- include "alluxio.selector" . | nindent 6 }}
 {{- end }}

@@ -36,6 +36,23 @@ If a list is shorter than the paths, its last value applies to the rest.
 {{ toJson $found }}
 {{- end }}
 
+{{- define "alluxio.workerClaims" -}}
+{{- range include "alluxio.directories" . | fromJsonArray }}
+{{- if eq .tier.type "persistentVolumeClaim" }}
+- metadata:
+    name: {{ .name }}
+  spec:
+    accessModes: [ReadWriteOnce]
+    {{- with .tier.storageClass }}
+    storageClassName: {{ quote . }}
+    {{- end }}
+    resources:
+      requests:
+        storage: {{ .tier.size | default (printf "%dMi" (int64 .volumeMi)) | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The MiB of a worker's directories that count as its container's memory. */}}
 {{- define "alluxio.memoryTiersMi" -}}
 {{- $sum := 0 -}}

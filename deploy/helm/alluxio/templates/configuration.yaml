@@ -14,37 +14,22 @@ data:
   ca.pem: {{ b64enc $authority.Cert }}
   ca.key: {{ b64enc $authority.Key }}
 {{- end }}
-{{- range $role := list "master" "worker" "proxy" }}
-{{- if or (ne $role "proxy") $.Values.proxy.enabled }}
----
-# A Secret, since properties may contain credentials.
-apiVersion: v1
-kind: Secret
-metadata:
-  {{- include "alluxio.metadata" (list $ $role) | nindent 2 }}
-data:
-  {{- include "alluxio.files" (list $ $role) | nindent 2 }}
-  {{- if $authority }}
-  {{- include "alluxio.certificate" (list $ $role $authority) | nindent 2 }}
-  {{- end }}
-{{- end }}
-{{- end }}
+{{- $contexts := dict "master" . "worker" . }}
+{{- if .Values.proxy.enabled }}{{ $_ := set $contexts "proxy" . }}{{ end }}
 {{- if (.Values.csi).enabled }}
 {{- $csi := dict "Values" (include "alluxio.csiValues" . | fromJson) "Release" .Release "Chart" .Chart }}
-{{- range $role := list "csi-controller" "csi-mounter" }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  {{- include "alluxio.metadata" (list $ $role) | nindent 2 }}
-data:
-  {{- include "alluxio.files" (list $csi $role) | nindent 2 }}
-  {{- if and ($.Values.secure).enabled (eq $role "csi-mounter") }}
-  ca.crt: {{ if $authority }}{{ b64enc $authority.Cert }}{{ else }}{{ include "alluxio.givenAuthority" $ | b64enc }}{{ end }}
-  {{- else if $authority }}
-  {{- include "alluxio.certificate" (list $csi $role $authority) | nindent 2 }}
-  {{- end }}
+{{- range list "csi-controller" "csi-mounter" }}{{ $_ := set $contexts . $csi }}{{ end }}
 {{- end }}
+{{- range $role, $context := $contexts }}
+{{- $entries := include "alluxio.files" (list $context $role) | fromYaml }}
+{{- if and ($.Values.secure).enabled (eq $role "csi-mounter") }}
+{{- $_ := set $entries "ca.crt" (or $authority.Cert (include "alluxio.givenAuthority" $) | b64enc) }}
+{{- else if $authority }}
+{{- $entries = merge $entries (include "alluxio.certificate" (list $context $role $authority) | fromYaml) }}
+{{- end }}
+---
+# A Secret, since properties may contain credentials.
+{{ include "alluxio.checkedSecret" (list $context $role $entries) }}
 {{- end }}
 ---
 # For the pods of jobs: mount it at /etc/alluxio. The masters send all other properties.

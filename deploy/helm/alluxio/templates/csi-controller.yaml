@@ -75,13 +75,16 @@ spec:
       {{- include "alluxio.podMetadata" $role | nindent 6 }}
     spec:
       {{- include "alluxio.podSettings" $role | nindent 6 }}
+      {{- $resources := fromYaml "{requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 512Mi}}" }}
+      initContainers:
+        {{- include "alluxio.keepConfiguration" (list . $resources) | nindent 8 }}
       containers:
         - name: controller
           args: [csi, controller, --endpoint, /csi/csi.sock, --name, {{ quote $csi.driverName }}]
           {{- include "alluxio.image" . | nindent 10 }}
-          resources:
-            requests: {cpu: 50m, memory: 128Mi}
-            limits: {memory: 512Mi}
+          resources: {{ toJson $resources }}
+          env:
+            - {{ include "alluxio.keptConfiguration" . }}
           volumeMounts:
             - {name: socket, mountPath: /csi}
             {{- include "alluxio.clientMounts" $role | nindent 12 }}

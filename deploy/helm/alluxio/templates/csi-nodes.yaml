@@ -71,6 +71,8 @@ spec:
       {{- include "alluxio.csiNodeSettings" $role | nindent 6 }}
       # A mount looks at the processes of its pod to tell which `close` of a file is the last one.
       hostPID: true
+      initContainers:
+        {{- include "alluxio.keepConfiguration" (list . $csi.mounterResources) | nindent 8 }}
       containers:
         - name: mounter
           args: [csi, mounter, --endpoint=/csi/mounter.sock, --state=/run/alluxio-csi/mounts]
@@ -80,6 +82,7 @@ spec:
           env:
             - name: ALLUXIO_LOCALITY_NODE
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+            - {{ include "alluxio.keptConfiguration" . }}
             - {name: TINI_SUBREAPER, value: "1"}
             - {name: TMPDIR, value: /tmp}
           volumeMounts:

@@ -8,12 +8,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  backoffLimit: 0
-  activeDeadlineSeconds: 240
-  template:
-    metadata:
-      labels:
-        {{- include "alluxio.selector" (list . "check-members") | nindent 8 }}
+  {{- include "alluxio.hookJob" (list . "check-members") | nindent 2 }}
     spec:
       {{- $members := print "-Dalluxio.master.embedded.journal.addresses=" (include "alluxio.masters" (list . "embedded")) }}
       {{- include "alluxio.commandPod" (list . (list "init" "check-members" $members)) | nindent 6 }}
@@ -28,3 +23,25 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
   {{- include "alluxio.commandPod" (list . (list "exec" "basicIOTest" "--readType" "CACHE" "--writeType" "CACHE_THROUGH")) | nindent 2 }}
+---
+# The test's pod has to stay for `helm test --logs`, and an uninstall does not delete hooks. This Job adopts the pod, and
+# takes it along when Helm deletes the Job. It starts no pod itself, so a release with a wrong image can be uninstalled.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "alluxio.metadata" (list . "delete-test") | nindent 2 }}
+  annotations:
+    helm.sh/hook: post-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+spec:
+  completions: 0
+  manualSelector: true
+  selector:
+    matchLabels:
+      {{- include "alluxio.selector" (list . "test") | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "alluxio.selector" (list . "test") | nindent 8 }}
+    spec:
+      {{- include "alluxio.commandPod" (list . (list "--version")) | nindent 6 }}

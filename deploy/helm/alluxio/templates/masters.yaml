@@ -44,6 +44,8 @@ spec:
         - name: first-start
           args: [init, first-start, --name, {{ printf "%s.%s.%d" (include "alluxio.name" .) .Release.Namespace (int .Values.journal.format.generation) | quote }}]
           {{- include "alluxio.container" $role | nindent 10 }}
+        # This comes second, so that a corrected upgrade reaches the masters that first-start has refused.
+        {{- include "alluxio.keepConfiguration" (list . $master.resources) | nindent 8 }}
       {{- end }}
       containers:
         - name: master
@@ -62,13 +64,4 @@ spec:
         {{- include "alluxio.clientVolumes" $role | nindent 8 }}
         {{- include "alluxio.sharedVolumes" . | indent 8 }}
   volumeClaimTemplates:
-    - metadata:
-        name: journal
-      spec:
-        accessModes: {{ toJson .Values.journal.accessModes }}
-        {{- with .Values.journal.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ quote .Values.journal.size }}
+    {{- include "alluxio.masterClaims" . | nindent 4 }}

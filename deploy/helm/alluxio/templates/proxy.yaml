@@ -34,6 +34,8 @@ spec:
       {{- include "alluxio.podSettings" $role | nindent 6 }}
       {{- include "alluxio.placement" $role | nindent 6 }}
       terminationGracePeriodSeconds: 60
+      initContainers:
+        {{- include "alluxio.keepConfiguration" (list . $proxy.resources) | nindent 8 }}
       containers:
         - name: proxy
           args: [process, run, proxy]
@@ -48,11 +50,5 @@ spec:
                 command: [sleep, "5"]
       volumes:
         {{- include "alluxio.clientVolumes" $role | nindent 8 }}
-        {{- if $proxy.keysSecret }}
-        - name: keys
-          secret:
-            secretName: {{ quote $proxy.keysSecret }}
-            defaultMode: {{ include "alluxio.secretMode" . }}
-            items: [{key: keys, path: keys}]
-        {{- end }}
+        {{- include "alluxio.keysVolume" . | indent 8 }}
 {{- end }}

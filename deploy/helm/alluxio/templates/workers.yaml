@@ -37,6 +37,8 @@ spec:
       {{- include "alluxio.podSettings" $role | nindent 6 }}
       {{- include "alluxio.placement" $role | nindent 6 }}
       terminationGracePeriodSeconds: {{ add $worker.drainSeconds 30 }}
+      initContainers:
+        {{- include "alluxio.keepConfiguration" (list . $worker.resources) | nindent 8 }}
       containers:
         - name: worker
           args: [process, run, worker]
@@ -52,6 +54,12 @@ spec:
             preStop:
               exec:
                 command:
+                  - python
+                  - -I
+                  - -c
+                  - {{ .Files.Get "files/drain_worker.py" | toJson }}
+                  - {{ include "alluxio.domain" (list . "master") }}
+                  - {{ include "alluxio.domain" $role }}
                   - sh
                   - -c
                   - exec alluxio process remove-worker "$ALLUXIO_WORKER_HOSTNAME" --wait {{ int $worker.drainSeconds }}s
@@ -59,7 +67,6 @@ spec:
       volumes:
         {{- include "alluxio.clientVolumes" $role | nindent 8 }}
         {{- include "alluxio.sharedVolumes" . | indent 8 }}
-        {{- $claimed := list }}
         {{- range $directories }}
         {{- if eq .tier.type "emptyDir" }}
         - name: {{ .name }}
@@ -67,22 +74,9 @@ spec:
         {{- else if eq .tier.type "hostPath" }}
         - name: {{ .name }}
           hostPath: {path: {{ quote .path }}, type: Directory}
-        {{- else }}
-        {{- $claimed = append $claimed . }}
         {{- end }}
         {{- end }}
-  {{- with $claimed }}
+  {{- with include "alluxio.workerClaims" . }}
   volumeClaimTemplates:
-    {{- range . }}
-    - metadata:
-        name: {{ .name }}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .tier.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .tier.size | default (printf "%dMi" (int64 .volumeMi)) | quote }}
-    {{- end }}
+    {{- trim . | nindent 4 }}
   {{- end }}

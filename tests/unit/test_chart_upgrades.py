@@ -1,0 +1,130 @@
+"""What the Helm chart does in upgrades and uninstalls, as far as its templates show it."""
+
+from __future__ import annotations
+
+import copy
+import runpy
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.peer import helm
+from tests.peer.helm import Manifest, Refused
+from tests.support.chart import SECURE_CSI
+
+pytestmark = [helm.needs("helm")]
+
+VALUES = helm.merged(SECURE_CSI, {"secure": {"enabled": False}})
+OWNERS = {"master": "StatefulSet", "worker": "StatefulSet", "proxy": "Deployment", "csi-controller": "Deployment"}
+
+
+@pytest.fixture(scope="module")
+def installed() -> dict[str, Manifest]:
+    return helm.render(VALUES)
+
+
+@pytest.fixture(scope="module")
+def upgraded(installed: dict[str, Manifest]) -> dict[str, Manifest]:
+    return helm.render(helm.merged(VALUES, {"logging": {"level": "DEBUG"}}), installed)
+
+
+def pod_of(owner: Manifest) -> Manifest:
+    return dict(owner["spec"]["template"]["spec"])
+
+
+@pytest.mark.parametrize("role", OWNERS)
+def test_the_check_sees_what_the_new_pods_will_see(upgraded: dict[str, Manifest], role: str) -> None:
+    """With the old file it would pass a wrong property, and without a variable or a volume refuse a right one."""
+    secret, job = upgraded[f"Secret/alluxio-check-{role}"], upgraded[f"Job/alluxio-check-{role}"]
+    assert secret["data"] == upgraded[f"Secret/alluxio-{role}"]["data"]
+    assert [each["metadata"]["annotations"]["helm.sh/hook-weight"] for each in (secret, job)] == ["-2", "-1"]
+    assert {each["metadata"]["ownerReferences"][0]["uid"] for each in (secret, job)} == {"uid-alluxio-client"}
+    volumes = {each["name"]: each for each in pod_of(job)["volumes"]}
+    assert volumes["configuration"]["secret"]["secretName"] == secret["metadata"]["name"]
+    assert "hostPath" not in str(volumes), "a running worker has that folder"
+    check, real = pod_of(job)["containers"][0], pod_of(upgraded[f"{OWNERS[role]}/alluxio-{role}"])["containers"][0]
+    assert {mount["name"] for mount in check["volumeMounts"]} == set(volumes)
+    assert check["volumeMounts"] == [mount for mount in real["volumeMounts"] if mount["name"] != "socket"]
+    assert (check.get("env", [])[1:], check.get("envFrom")) == (real["env"][1:], real.get("envFrom"))
+
+
+def test_the_hooks_match_the_schemas_of_kubernetes(upgraded: dict[str, Manifest]) -> None:
+    import kubernetes_validate as schemas  # slow to import
+
+    hooks = [each for name, each in upgraded.items() if name.endswith(("check-worker", "keep-mounters"))]
+    assert len(hooks) == 6 and all(schemas.validate(each, "1.33", strict=True) for each in hooks)
+
+
+@pytest.mark.parametrize("role", [*OWNERS, "csi-mounter"])
+def test_a_pod_copies_its_configuration_only_once(installed: dict[str, Manifest], role: str, tmp_path: Path) -> None:
+    """Init containers run again after a node's reboot, when the Secret may have a wrong property."""
+    pod = pod_of(installed[f"{OWNERS.get(role, 'DaemonSet')}/alluxio-{role}"])
+    command = [word.replace("/etc/", f"{tmp_path}/") for word in pod["initContainers"][-1]["command"]]
+    (folder,) = (each["value"] for each in pod["containers"][0]["env"] if each["name"] == "ALLUXIO_CONF_DIR")
+    latest, kept = tmp_path / "alluxio", tmp_path / Path(folder).name
+    latest.mkdir()
+    kept.mkdir()
+    names = installed[f"Secret/alluxio-{role}"]["data"]
+    for text in ("first", "second"):
+        for name in names:
+            (latest / name).write_text(text)
+        subprocess.run(command, check=True, timeout=helm.TIMEOUT_S)
+    assert {file.name: file.read_text() for file in kept.iterdir()} == dict.fromkeys(names, "first")
+
+
+def test_changes_that_kubernetes_forbids_are_refused_with_their_steps(installed: dict[str, Manifest]) -> None:
+    """Kubernetes would refuse these objects, too, but take all others."""
+    changes = {
+        "csi": {"driverName": "other", "storageClass": {"reclaimPolicy": "Retain", "parameters": {"parent": "/v"}}},
+        "journal": {"size": "20Gi"},
+        "tieredstore": {"levels": VALUES["tieredstore"]["levels"][:1]},
+    }
+    with pytest.raises(Refused) as refusal:
+        helm.render(helm.merged(VALUES, changes), installed)
+    journal, tiers, policy, parameters, driver = str(refusal.value).split("\n- ")[1:]
+    assert "to journal (21474836480 bytes, fast" in journal and "statefulset alluxio-master --cascade=orphan" in journal
+    assert "to none" in tiers and "statefulset alluxio-worker --cascade=orphan" in tiers
+    assert "is Retain, but was Delete" in policy and "kubectl patch pv" in policy
+    assert all("kubectl delete storageclass alluxio" in each for each in (policy, parameters))
+    assert "have the driver cache.example.com" in driver
+
+
+@pytest.mark.parametrize(("given", "stored"), [("10240Mi", "10Gi"), ("1.1Gi", "1181116006400m")])
+def test_another_spelling_of_a_size_is_not_a_change(installed: dict[str, Manifest], given: str, stored: str) -> None:
+    masters = copy.deepcopy(installed["StatefulSet/alluxio-master"])
+    masters["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] = stored
+    assert "Job/alluxio-check-master" in helm.render(helm.merged(VALUES, {"journal": {"size": given}}), {"": masters})
+
+
+def test_another_name_does_not_replace_the_cluster(installed: dict[str, Manifest]) -> None:
+    with pytest.raises(Refused, match="by an empty one. Set fullnameOverride to alluxio."):
+        helm.render({**VALUES, "fullnameOverride": "other"}, installed)
+
+
+@pytest.mark.parametrize(
+    ("errors", "is_drained"),
+    [
+        pytest.param({"masters.": socket.EAI_NONAME, "workers.": socket.EAI_NONAME}, False, id="uninstalled"),
+        pytest.param({"masters.": socket.EAI_NONAME}, True, id="the only master is being replaced"),
+        pytest.param({"masters.": socket.EAI_AGAIN, "workers.": socket.EAI_AGAIN}, True, id="no name server"),
+    ],
+)
+def test_only_an_uninstall_cuts_a_drain_short(
+    errors: dict[str, int], is_drained: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A worker that gives up during an outage loses the files that only it has."""
+    asked, finish = [], tmp_path / "finish"
+
+    def resolve(name: str, _: None) -> None:
+        asked.append(name)
+        if asked.count("masters.") == 2:
+            finish.touch()
+        if name in errors:
+            raise socket.gaierror(errors[name], "")
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    drain = runpy.run_path(str(helm.CHART / "files/drain_worker.py"))["drain"]
+    command = ["sh", "-c", f"for _ in $(seq 300); do [ -e {finish} ] && exit 7; sleep 0.1; done; exit 1"]
+    assert drain(["masters", "workers"], command) == (7 if is_drained else 0)
