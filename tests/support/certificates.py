@@ -58,10 +58,17 @@ class Authority:
         self.file.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
 
     def issue(
-        self, name: str, *hosts: str, ends_in: timedelta = timedelta(days=1), file: str = "", unit: str = ""
+        self,
+        name: str,
+        *hosts: str,
+        ends_in: timedelta = timedelta(days=1),
+        file: str = "",
+        unit: str = "",
+        organization: str = "",
     ) -> Files:
         """Return a new certificate for `name` that is valid for `hosts`, names or addresses; none: a person's."""
         units = [x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, unit)] if unit else []
+        units += [x509.NameAttribute(NameOID.ORGANIZATION_NAME, organization)] if organization else []
         key = ec.generate_private_key(ec.SECP256R1())
         now = datetime.now(UTC)
         builder = (

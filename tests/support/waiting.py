@@ -22,13 +22,15 @@ async def until(condition: Callable[[], object], timeout_s: float = 30, what: st
         await asyncio.sleep(pause_s)
 
 
-def wait_until(condition: Callable[[], object], timeout_s: float = 30, what: str = "the condition") -> None:
+def wait_until(
+    condition: Callable[[], object], timeout_s: float = 30, what: str = "the condition", pause_min_s: float = 0
+) -> None:
     """Return once `condition()` is true; for tests without an event loop.
 
     Raises:   AssertionError: it is still false after `timeout_s`.
     """
     for pause_s in _pauses(condition, timeout_s, what):
-        time.sleep(pause_s)
+        time.sleep(max(pause_s, pause_min_s))
 
 
 async def until_answered(ask: Callable[[], Awaitable[object]], timeout_s: float = 30, what: str = "the answer") -> None:

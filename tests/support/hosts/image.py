@@ -87,7 +87,7 @@ def built(folder: Path) -> Iterator[tuple[Image, Path]]:
         return _run(["buildah", *storage, *words], {"BUILDAH_ISOLATION": "chroot", "TMPDIR": str(folder)}).strip()
 
     try:
-        _make_base(folder / "base.tar")
+        make_base(folder / "base.tar")
         base = buildah("from", "scratch")
         buildah("add", "--quiet", base, folder / "base.tar", "/")
         buildah("commit", "--quiet", "--rm", base, "localhost/base")
@@ -111,16 +111,15 @@ def built(folder: Path) -> Iterator[tuple[Image, Path]]:
         shutil.rmtree(folder, ignore_errors=True)  # some GB
 
 
-def _make_base(archive: Path) -> None:
+def make_base(archive: Path, *options: str) -> None:
     """Write a minimal Debian that reaches packages as this machine does: with its authorities and pip's settings."""
     hooks = ['mkdir -p "$1/usr/local/share/ca-certificates"']
     hooks += [f"upload {file} {file}" for file in Path("/usr/local/share/ca-certificates").glob("*.crt")]
     hooks += ["upload /etc/pip.conf /etc/pip.conf"] if Path("/etc/pip.conf").exists() else []
     # What the slim images of Debian leave out, too.
     slim = [f"--dpkgopt=path-exclude=/usr/share/{name}/*" for name in ("doc", "info", "locale", "man")]
-    _run(
-        ["mmdebstrap", "--variant=minbase", *slim, *(f"--customize-hook={hook}" for hook in hooks), "bookworm", archive]
-    )
+    early = [f"--essential-hook={hook}" for hook in hooks]
+    _run(["mmdebstrap", "--variant=minbase", *slim, *early, *options, "bookworm", archive])
 
 
 def _run(command: list[str | Path], more: dict[str, str] | None = None) -> str:

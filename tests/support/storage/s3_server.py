@@ -107,12 +107,18 @@ def s3_server() -> Iterator[S3Server]:
     if _given.port:
         yield S3Server(f"{_given.scheme}://{_given.hostname}:{_given.port}")
         return
+    with moto_server("127.0.0.1") as server:
+        yield server
+
+
+@contextmanager
+def moto_server(address: str) -> Iterator[S3Server]:
     from moto.server import ThreadedMotoServer
 
     _correct_crc32c()
     _list_services_once()
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
-    server = ThreadedMotoServer("127.0.0.1", port=0, verbose=False)
+    server = ThreadedMotoServer(address, port=0, verbose=False)
     server.start()
     try:
         host, port = server.get_host_and_port()
