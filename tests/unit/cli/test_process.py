@@ -203,6 +203,26 @@ def test_a_certificate_that_cannot_be_read_costs_no_running_master(
     assert stopped == []
 
 
+@pytest.mark.parametrize(
+    ("role", "setting", "message"),
+    [
+        ("worker", "alluxio.worker.serving.processes=999", "set a number from 1"),
+        ("worker", "alluxio.worker.tieredstore.level0.dirs.path=cache", "write an absolute path"),
+        ("worker", "alluxio.network.buffer.pool.size=1KB", "set at least"),
+        ("master", "alluxio.security.secure.mode.enabled=true", "alluxio.network.tls.enabled is not"),
+        ("master", "alluxio.master.security.jwt.own.audience=cache", "issuer is not set"),
+        ("master", "alluxio.web.admin.token=short", "has 5 characters"),
+    ],
+)
+def test_the_check_refuses_values_that_parse_but_end_the_process(
+    alluxio: Run, role: str, setting: str, message: str
+) -> None:
+    """A restart or an upgrade would replace a running process by one that cannot start."""
+    assert alluxio("process", "check", role)[0] == 0
+    code, _, err = alluxio("process", "check", role, f"-D{setting}")
+    assert code == 1 and message in err
+
+
 def test_one_host_needs_little_memory(tmp_path: Path) -> None:
     """A first try must not take two thirds of a laptop's memory; values set by the user count."""
     size = "alluxio.worker.ramdisk.size"

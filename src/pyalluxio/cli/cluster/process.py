@@ -365,6 +365,7 @@ def check(invocation: Invocation, role: str) -> None:
     from pyalluxio.processes.validation import startable
 
     startable.require(role, invocation.configuration(role))
+    invocation.warn(invocation.configuration(role))
 
 
 def installed_process(invocation: Invocation, role: str) -> LocalProcess:

@@ -1,6 +1,6 @@
 """Checks whether a process of this host could start: its properties, required folders and certificate.
 
-This happens before a process is stopped for a restart.
+This happens before a process is stopped for a restart, also by the Helm chart before an upgrade.
 """
 
 from __future__ import annotations
@@ -41,11 +41,38 @@ def require(role: str, conf: Configuration) -> None:
 
 
 def _require_own(role: str, conf: Configuration) -> None:
-    if role == "master":
-        Tls.of_server(conf, own_host(conf), split(own_journal_address(conf))[0])
-    elif role == "proxy":
+    """Read the settings of a role as its start does. Each role imports only its own modules."""
+    if role == "proxy":
         from pyalluxio.processes.proxy.proxy_service import Plan
 
         Plan.of(conf)
+        return
+    from pyalluxio.wire.server import options
+
+    if role == "master":
+        _require_of_master(conf)
     else:
-        Tls.of_server(conf, worker_host(conf))
+        _require_of_worker(conf)
+    options.server_options(conf, role)
+    options.authenticator(conf, options.group_mapping(conf))
+
+
+def _require_of_master(conf: Configuration) -> None:
+    from pyalluxio.master.auth.issuers import issuers_of
+    from pyalluxio.web.auth.accounts import Accounts
+    from pyalluxio.wire.auth.verifier import check_interval_s
+
+    Tls.of_server(conf, own_host(conf), split(own_journal_address(conf))[0])
+    issuers_of(conf)
+    check_interval_s(conf)
+    if conf.boolean("alluxio.web.ui.enabled"):
+        Accounts.of(conf)
+
+
+def _require_of_worker(conf: Configuration) -> None:
+    from pyalluxio.processes.worker.serving_pool import process_count
+    from pyalluxio.worker.disk.tier_config import tier_directories
+
+    Tls.of_server(conf, worker_host(conf))
+    process_count(conf)
+    tier_directories(conf)
