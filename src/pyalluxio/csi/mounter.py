@@ -4,6 +4,9 @@ Each target of the kubelet has a folder in the mounter's state, with its token, 
 is then bound to the target. If a mount's processes were killed, the next request starts new ones and binds their mount
 over the dead one. Unlike unmounting first, that reaches running containers with the propagation HostToContainer.
 
+For a `subPath`, the kubelet binds a part of the target to a further folder, and refuses to restart the container while
+that is dead. So the mounter removes it, and the kubelet binds the new mount there at the container's next start.
+
 Nothing here deletes recursively: a folder might still be a mount.
 """
 
@@ -50,6 +53,8 @@ STARTS_MAX = 8
 LAYERS_MAX = 16
 LOG_LINES_MAX = 20
 _TROUBLE = re.compile(r"\b(WARN|WARNING|ERROR|FATAL|CRITICAL)\b")
+# The kubelet's names end with the volume, the container, and the index of its volumeMount.
+_SUB_PATH = re.compile(r"/volume-subpaths/[^/]+/[^/]+/\d+$")
 _NO_TOKEN = (
     "The cluster verifies its users, and this volume has no token. Set secure.serviceAccounts.enabled in the chart, "
     "or name a Secret with a token in the volume's nodePublishSecretRef."
@@ -133,6 +138,10 @@ class Mounter:
             raise FailedPrecondition(f"The mount for {target} has ended at once; see its log in {files.logs}.")
         if layers and layers[-1].device == own.device:
             return
+        # While the target is still dead, the kubelet starts no container, which could get the bare folder of the node.
+        for folder in _sub_paths(layers):
+            await _detach(folder)
+            log.warning("The container with the subPath at %r has lost its volume until it restarts.", folder)
         if len(layers) >= LAYERS_MAX:
             await _detach(target)
         if not layers:
@@ -211,6 +220,12 @@ def _renew(files: _Files, target: str, request: pb.MountRequest) -> None:
         files.write(files.token, request.token)
     if running["options"] != list(request.options):
         raise AlreadyExists(f"{request.path} is mounted with other options. Replace the pod to apply the new ones.")
+
+
+def _sub_paths(layers: list[mount_table.Mount]) -> set[str]:
+    """Return the folders and files to which the kubelet has bound parts of these mounts."""
+    devices = {each.device for each in layers}
+    return {each.folder for each in mount_table.mounts() if each.device in devices and _SUB_PATH.search(each.folder)}
 
 
 async def _detach(target: str) -> bool:

@@ -109,17 +109,28 @@ class Kubelet:
         self.call("Node/NodePublishVolume", request)
 
     def unpublish(self, pod: str) -> None:
+        if (bound := self.pods / "volume-subpaths" / pod).exists():
+            self.host.run(f"umount -c {bound}/*/*; find {bound} -xdev -delete; rmdir {bound.parent} || true")
         request = pb.NodeUnpublishVolumeRequest(volume_id="any", target_path=str(self.pods / pod))
         self.call("Node/NodeUnpublishVolume", request)
 
-    def start_pod(self, pod: str, script: str) -> subprocess.Popen[str]:
+    def start_pod(self, pod: str, script: str, sub_path: str = "") -> subprocess.Popen[str]:
         """Start a script as an ordinary user in a new mount namespace, which has the volume at /mnt."""
         user = "setpriv --reuid 54321 --regid 54321 --clear-groups"
-        inside = f"mount --rbind {self.pods / pod} /mnt; cd /; exec {user} bash -ec {shlex.quote(script)}"
+        source = self._bind_sub_path(pod, sub_path) if sub_path else self.pods / pod
+        inside = f"mount --rbind {source} /mnt; cd /; exec {user} bash -ec {shlex.quote(script)}"
         return self.host.start(f"exec unshare --mount --propagation slave bash -ec {shlex.quote(inside)}")
 
-    def run_pod(self, pod: str, script: str, code: int = 0) -> str:
-        return mounted.finish(self.start_pod(pod, script), code=code)
+    def run_pod(self, pod: str, script: str, code: int = 0, sub_path: str = "") -> str:
+        return mounted.finish(self.start_pod(pod, script, sub_path), code=code)
+
+    def _bind_sub_path(self, pod: str, sub_path: str) -> Path:
+        """Create a missing subPath with its volume's mode, and bind it, unless an earlier container has it bound."""
+        volume, bound = self.pods / pod, self.pods / "volume-subpaths" / pod / "main/0"
+        self.host.run(f"cd {volume}; test -e {sub_path} || (mkdir {sub_path}; chmod --reference . {sub_path})")
+        if bound not in self.host.folders():
+            self.host.run(f"mkdir -p {bound}; mount --bind {volume / sub_path} {bound}")
+        return bound
 
     def _listens(self, part: str) -> bool:
         assert self._running[part].poll() is None, (self.host.folder / f"{part}.out").read_text()
