@@ -3,12 +3,14 @@
 Everything is checked before anything changes. No supported under storage keeps ACLs beyond owner, group and mode, and
 `setAcl` never wrote those to it, so there is no plan. Source: FileSystemMaster.setAcl; differs: requests that would
 crash the official master (removing an access base entry, or the default ACL of a file, also of one inside a tree) are
-refused, as 2.9.6 refuses a default entry for such a file.
+refused, as 2.9.6 refuses a default entry for such a file. In secure mode, as on Linux, the files of a tree get only the
+part of a request that concerns their access ACL.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from pyalluxio.errors import FileDoesNotExist, Internal, Unknown
 from pyalluxio.journal.entries import AclEntry, AclEntryType, OperationId, SetAclAction, SetAclEntry, UpdateInodeEntry
@@ -54,15 +56,18 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
         context.remember(request.operation_id, top.id)
         return
     has_rights = checks.has_all_rights(context)
+    for_files = _without_defaults(request) if context.settings.is_secure else request
 
     def check_below(context: OpContext, path: str, inode: Inode) -> None:
         if not has_rights:
             with checks.below(context, request.path):
                 checks.check_owner(context, lookup(context.tx, path))
-        _check_inode(request, path, inode)
+        if part := request if inode.is_directory else for_files:
+            _check_inode(part, path, inode)
 
     def change_below(context: OpContext, path: str, inode: Inode) -> None:
-        _change(context, request, inode)
+        if part := request if inode.is_directory else for_files:
+            _change(context, part, inode)
 
     _check_inode(request, path, top)
     if request.recursive and top.is_directory:
@@ -74,6 +79,14 @@ def run(context: OpContext, request: SetAclRequest) -> Chunks[None]:
     _change(context, request, now)
     new_permissions.pass_on(context, now)
     context.remember(request.operation_id, now.id)
+
+
+def _without_defaults(request: SetAclRequest) -> SetAclRequest | None:
+    """Return the part of a request that changes access ACLs; None if it has none."""
+    entries = tuple(entry for entry in request.entries if not entry.is_default)
+    if request.action is SetAclAction.REMOVE_DEFAULT or not (entries or request.action is SetAclAction.REMOVE_ALL):
+        return None
+    return replace(request, entries=entries)
 
 
 def _check_entries(request: SetAclRequest) -> None:
