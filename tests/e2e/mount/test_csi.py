@@ -36,9 +36,9 @@ class Site(NamedTuple):
     issuer: oidc.OidcIssuer
     node: Kubelet
 
-    def jwt(self, namespace: str = "ml", **claims: object) -> str:
+    def jwt(self, namespace: str = "ml", account: str = "trainer", **claims: object) -> str:
         of_kubernetes: dict[str, Any] = {"kubernetes.io": {"namespace": namespace}, **claims}
-        return self.issuer.token(f"system:serviceaccount:{namespace}:trainer", **of_kubernetes)
+        return self.issuer.token(f"system:serviceaccount:{namespace}:{account}", **of_kubernetes)
 
 
 @pytest.fixture(scope="module")
@@ -98,6 +98,7 @@ def test_a_pod_outlives_restarts_of_the_driver_and_of_the_mounter(site: Site) ->
     wait_until(lambda: site.root.get_status("/models/written").is_completed)
     assert site.root.read_bytes("/models/written") == b"first\nsecond\n"
 
+    node.run_pod("a", "echo kept > /mnt/file; sync /mnt/file", sub_path="part")
     node.kill("mounter")
     assert "not connected" in answer(pod)
     with refused("UNAVAILABLE", "mounter's pod on n1"):
@@ -106,6 +107,7 @@ def test_a_pod_outlives_restarts_of_the_driver_and_of_the_mounter(site: Site) ->
     publish()
     assert answer(pod).startswith(digest)
     finish(pod)
+    assert node.run_pod("a", "cat /mnt/file", sub_path="part") == "kept\n", "a container restarts"
     for _ in range(2):
         node.unpublish("a")
         assert node.host.folders() == [] and [*node.pods.iterdir(), *node.state.iterdir()] == []
@@ -140,6 +142,32 @@ def test_a_dynamic_volume_belongs_to_the_namespace_of_its_claim(site: Site) -> N
     for _ in range(2):
         node.delete(volume)
         assert not site.root.exists(volume) and not (site.cluster.cluster.ufs / "volumes/pvc-1").exists()
+
+
+def test_two_accounts_share_a_volume_from_before_secure_mode(site: Site) -> None:
+    """It is open to all users, and its files are the superuser's. The manual's commands make it like a new one."""
+    node, root, volume = site.node, site.root, "/older"
+    root.create_directory(volume, mode=0o777, write_type="CACHE_THROUGH")
+    root.create_directory(f"{volume}/d", mode=0o700)
+    root.write_bytes(f"{volume}/d/private", b"old\n", mode=0o600)
+    root.set_attribute(volume, mode=0o700)
+    entries = ["group:serviceaccounts.ml:rwx", "default:group:serviceaccounts.ml:rwx"]
+    root.set_acl(volume, "MODIFY", entries, recursive=True)
+    node.publish("f", volume, jwt=site.jwt(), flags=["attr_timeout=0", "entry_timeout=0"])
+    node.publish("g", volume, jwt=site.jwt(account="reviewer"))
+
+    assert node.run_pod("f", "cd /mnt/d; cat private; echo new > private; sync private") == "old\n"
+    node.run_pod(
+        "f", "cd /mnt; mkdir e; echo 1 > e/a; echo 2 > e/a; echo 1 > e/b; touch e/c; sync e/*", sub_path="d/run"
+    )
+    script = "cd /mnt/e; cat a; echo 3 > a; echo 2 >> b; touch c; mv c d; rm d; mkdir f; echo 4 > f/g; sync * f/g"
+    assert node.run_pod("g", script, sub_path="d/run") == "2\n"
+    assert node.run_pod("f", "cd /mnt; cat e/a e/b e/f/g; rm -r e", sub_path="d/run").split() == ["3", "1", "2", "4"]
+    assert node.run_pod("g", "cat /mnt/d/private") == "new\n"
+    with FileSystem(properties=site.cluster.with_token(site.jwt("web"))) as stranger, pytest.raises(PermissionError):
+        stranger.list_status(volume)
+    node.unpublish("f")
+    node.unpublish("g")
 
 
 def test_a_read_only_volume_with_the_token_of_a_secret(site: Site) -> None:
@@ -206,11 +234,32 @@ def test_only_folders_of_the_driver_are_deleted(site: Site) -> None:
 
 
 @pytest.mark.full
-def test_a_pod_works_beyond_the_expiry_of_its_first_token(site: Site) -> None:
-    """The tokens of service accounts last an hour, and jobs last days."""
-    node, expires_s = site.node, int(time.time()) + 25
-    node.publish("e", "/models", jwt=site.jwt(exp=expires_s))
-    node.publish("e", "/models", jwt=site.jwt())
-    wait_until(lambda: time.time() > expires_s + 75, 120, "the expiry, with the tolerance for clocks")
+@pytest.mark.parametrize("is_late", [False, True], ids=["renewed in time", "renewed late"])
+def test_open_files_outlive_the_first_token(site: Site, is_late: bool) -> None:
+    """The tokens of service accounts last an hour, and jobs last days. The large file is being streamed meanwhile."""
+    node, expires_s, volume = site.node, int(time.time()) + 40, site.node.create(f"late-{is_late}", OF_ML)
+    site.root.write_bytes(f"{volume}/model", MODEL)
+    node.publish("e", volume, jwt=site.jwt(exp=expires_s), flags=["direct_io"])
+    pod = node.start_pod(
+        "e",
+        """read; cd /mnt; exec 5> >(cat >> log); exec 3< model 4> large
+        for i in {1..30}; do cat model; done >&4; echo a >&5; echo open
+        read; echo b >&5; echo logged
+        read; cat <&3 >&4; echo c >&5; exec 4>&- 5>&-; wait $!; sync large log; echo closed""",
+    )
+    assert answer(pod) == "open"
+    if not is_late:
+        node.publish("e", volume, jwt=site.jwt(), flags=["direct_io"])
+    wait_until(lambda: time.time() > expires_s + 12, 60, "the end of the first token's connections")
+    assert answer(pod) == "logged"
+    if is_late:
+        with pytest.raises(AssertionError, match="Permission denied"):
+            node.run_pod("e", "sha256sum /mnt/model")
+        wait_until(lambda: '"log" are not stored yet' in node.host.log_text(), 30, "a refused append")
+        node.publish("e", volume, jwt=site.jwt(), flags=["direct_io"])
     assert node.run_pod("e", "sha256sum < /mnt/model").startswith(hashlib.sha256(MODEL).hexdigest())
+    assert answer(pod) == "closed"
+    finish(pod)
     node.unpublish("e")
+    assert site.root.read_bytes(f"{volume}/log") == b"a\nb\nc\n"
+    assert hashlib.sha256(site.root.read_bytes(f"{volume}/large")).digest() == hashlib.sha256(MODEL * 31).digest()

@@ -24,7 +24,15 @@ from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.client.write.file_writer import AsyncFileWriter
 from pyalluxio.client.write.whole_file import write_whole
-from pyalluxio.errors import AlluxioError, AlreadyExists, FileReplaced, InvalidFileSize, NotFound, Unimplemented
+from pyalluxio.errors import (
+    AlluxioError,
+    AlreadyExists,
+    FileReplaced,
+    InvalidFileSize,
+    NotFound,
+    Unauthenticated,
+    Unimplemented,
+)
 from pyalluxio.fuse.inodes.attributes import MTIME, Attributes
 from pyalluxio.fuse.inodes.copies import Copy
 from pyalluxio.fuse.inodes.local_users import acting_as
@@ -490,7 +498,7 @@ class Draft:
             if self._uploaded is not None:
                 await self._send_rest(self._uploaded, content, content.length)
         except AlluxioError as error:
-            if errno_of(error) != errno.EIO:
+            if errno_of(error) != errno.EIO and not isinstance(error, Unauthenticated):  # a token may come late
                 raise
             log.info('"%s" will be uploaded again: %s', self._node.name, error)
             await self._cancel_upload(0)

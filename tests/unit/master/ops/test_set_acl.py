@@ -190,3 +190,17 @@ def test_owner_may(namespace: Namespace) -> None:
     namespace.emit(UpdateInodeEntry(id=inode(namespace, "/f").id, owner="ann"))
     change(namespace, "/f", M, user("bob", 4), user="ann")
     assert inode(namespace, "/f").acl.users == (("bob", 4),)
+
+
+def test_default_entries_pass_over_the_files_of_a_secure_tree(namespace: Namespace) -> None:
+    """Sharing a folder that has files would take a command for each of its directories."""
+    namespace.settings.is_secure = True
+    namespace.file("/d/e/f")
+    change(namespace, "/d", M, user("bob", 6), user("ann", 7, default=True), recursive=True)
+    default, file = inode(namespace, "/d/e").default_acl, inode(namespace, "/d/e/f")
+    assert default is not None and default.users == (("ann", 7),)
+    assert file.acl.users == (("bob", 6),) and file.default_acl is None
+    change(namespace, "/d", K, recursive=True)
+    assert inode(namespace, "/d/e").default_acl is None and inode(namespace, "/d/e/f").acl == file.acl
+    change(namespace, "/d", A, recursive=True)
+    assert not inode(namespace, "/d/e/f").acl.is_extended
