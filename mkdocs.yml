@@ -105,10 +105,12 @@ nav:
           - Install on hosts: operate/install.md
           - Containers: operate/containers.md
           - Kubernetes: operate/kubernetes.md
+          - Volumes for pods: operate/volumes.md
           - Configure: operate/configure.md
           - Move from Alluxio 2.9: operate/migrate.md
       - Share it between teams:
           - Security: operate/security.md
+          - Secure mode on Kubernetes: operate/kubernetes-security.md
           - Users: operate/users.md
           - Who may do what: operate/access.md
           - Fair shares: operate/shares.md
@@ -149,6 +151,8 @@ nav:
           - Copies of files: reference/rules/replication.md
           - Spark, Hadoop, Trino: reference/rules/clients.md
           - Containers: reference/rules/containers.md
+          - Volumes for pods: reference/rules/volumes.md
+          - Secure mode on Kubernetes: reference/rules/kubernetes-security.md
           - The S3 endpoint: reference/rules/s3.md
           - Training and serving: reference/rules/training.md
           - Loads: reference/rules/loading.md

@@ -135,7 +135,7 @@ def test_an_api_server_accepts_the_chart_and_the_examples(api: Api) -> None:
     priority = {**named("PriorityClass", "high", "scheduling.k8s.io/v1"), "value": 1}
     assert api("POST", "/apis/scheduling.k8s.io/v1/priorityclasses", priority)[0] == 201
 
-    manual = (ROOT / "docs/operate/kubernetes.md").read_text()
+    manual = (ROOT / "docs/operate/volumes.md").read_text()
     texts = re.findall(r"```yaml\n(apiVersion.*?)```", manual, re.DOTALL)
     examples = [each for text in texts for each in yaml.safe_load_all(text)]
     (volume,) = (each["spec"] for each in examples if each["kind"] == "PersistentVolume")

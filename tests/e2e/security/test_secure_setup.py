@@ -250,6 +250,9 @@ def test_a_running_installation_with_data_becomes_secure(tmp_path: Path) -> None
             "WARNING: The master listens" in succeeds("info", "doctor", "problems", "--strict", variables=home).stdout
         )
         with client_of(tmp_path / "conf", {"alluxio.user.file.writetype.default": "MUST_CACHE"}) as fs:
+            fs.write_bytes("/saved", b"saved")
+            succeeds("job", "submit", "--type", "persist", "--src", "/", variables=home)
+            assert (tmp_path / "underFSStorage/saved").read_bytes() == b"saved"
             fs.write_bytes("/kept", b"kept")
         restart = succeeds("init", "secure", variables=home).stdout.splitlines()[0].partition(":")[2]
         stop, start = (command.split()[1:] for command in restart.split("&&"))
