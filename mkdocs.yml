@@ -151,6 +151,7 @@ nav:
           - Copies of files: reference/rules/replication.md
           - Spark, Hadoop, Trino: reference/rules/clients.md
           - Containers: reference/rules/containers.md
+          - Kubernetes: reference/rules/kubernetes.md
           - Volumes for pods: reference/rules/volumes.md
           - Secure mode on Kubernetes: reference/rules/kubernetes-security.md
           - The S3 endpoint: reference/rules/s3.md
