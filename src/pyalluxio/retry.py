@@ -35,6 +35,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable
 from random import Random
+from types import TracebackType
 from typing import NamedTuple, TypeVar
 
 from pyalluxio.errors import AlluxioError, LoginRefused, NoLeader, Status, TlsRefused
@@ -65,6 +66,37 @@ def now_s() -> float:
     """Return the time of the running event loop, which may be simulated; outside of one, the monotonic clock's."""
     loop = asyncio._get_running_loop()
     return time.monotonic() if loop is None else loop.time()
+
+
+class RunningTimeout:
+    """Like `asyncio.timeout`, but a pause of this process does not use it up: the answer may be in its socket already.
+
+    The time passes in `STEPS` timers, one after the other, so a pause of any length costs only one of them.
+    """
+
+    STEPS = 8
+
+    def __init__(self, timeout_s: float) -> None:
+        self._step_s = timeout_s / self.STEPS
+        self._limit = asyncio.timeout(None)
+
+    async def __aenter__(self) -> None:
+        await self._limit.__aenter__()
+        self._count_down(self.STEPS)
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._timer.cancel()
+        await self._limit.__aexit__(kind, error, trace)
+
+    def _count_down(self, steps: int) -> None:
+        if steps:
+            self._timer: asyncio.Handle = asyncio.get_running_loop().call_later(
+                self._step_s, self._count_down, steps - 1
+            )
+        else:
+            self._limit.reschedule(0)
 
 
 def is_retryable(error: AlluxioError, statuses: frozenset[Status] = RETRYABLE) -> bool:

@@ -82,9 +82,11 @@ async def _serve(link: Link, reporter: Reporter) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     verifier = worker_port.verifier_if_secure(conf)
+    logins = LinkedLogins(link)
     server = await worker_port.listen(
-        conf, settings.port, handlers, group_mapping(conf), verifier, reporter.times, shared_logins=LinkedLogins(link)
+        conf, settings.port, handlers, group_mapping(conf), verifier, reporter.times, shared_logins=logins
     )
+    server.keep_silent = logins.keep_silent
     if settings.offer is not None:
         server.announce(settings.offer)
 

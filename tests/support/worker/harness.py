@@ -35,6 +35,7 @@ from pyalluxio.worker.serving.borrowing import Borrower
 from pyalluxio.worker.serving.hit_sharing import BorrowedHits, SharedHits
 from pyalluxio.worker.serving.lending import Lender
 from pyalluxio.worker.serving.link import Exchange, Link
+from pyalluxio.worker.serving.logins import LinkedLogins
 from pyalluxio.worker.store import CommittedBlock, DirectorySpec
 from pyalluxio.worker.ufs.known_files import KnownFile, KnownFiles
 from pyalluxio.worker.ufs.ufs_blocks import UfsBlocks
@@ -225,6 +226,7 @@ async def running_worker(
         replies = await BorrowedHits(links[1]).replies(leases, borrower, borrower.disks)
         handlers, borrower.replies = borrower.handlers(calls), replies
     server = Server("127.0.0.1", 0, handlers, engine=ASYNCIO, options=options, direct_port=0 if has_links else None)
+    server.keep_silent = LinkedLogins(links[1]).keep_silent if is_lent else service.writes.paused.keep
     await server.start()
     if server.direct is not None and (read_port := server.serve_reads(replies.answer)) is not None:
         server.direct.pass_read_links(read_port.adopt)

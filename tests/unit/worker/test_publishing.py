@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -66,7 +67,7 @@ async def write(master: Master, data: bytes = b"12345") -> None:
         raise AssertionError("no block is written")
 
     mounts = UfsMounts(mount_info)
-    blocks: LocalBlocks = None  # type: ignore[assignment]
+    blocks: LocalBlocks = Mock(spec=["waiting_writers"])
     streams = WriteStreams(blocks, mounts, unused, unused, WorkerMetrics(), master.ask)
     assert [reply async for reply in streams.write_block(requests(), None)] == []
 

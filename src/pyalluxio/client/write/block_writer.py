@@ -9,7 +9,6 @@ Either way the checksums are computed here, from the caller's bytes, so they als
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import os
 import sys
@@ -18,12 +17,13 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pyalluxio.errors import AlluxioError, DeadlineExceeded, DiskFull, Internal, Status, Unavailable
+from pyalluxio.retry import RunningTimeout
 from pyalluxio.wire.blocks import frames
 from pyalluxio.wire.blocks.checksums import STEP_BYTES, Checksums, crc32c
 from pyalluxio.wire.blocks.small_blocks import INLINE_BYTES_MAX, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, Stream
 from pyalluxio.wire.gen import block_worker_pb2, small_block_pb2, version_pb2
-from pyalluxio.wire.methods import method
+from pyalluxio.wire.methods import Method, method
 from pyalluxio.wire.server import version_service
 from pyalluxio.wire.threads import in_thread
 
@@ -95,7 +95,7 @@ class RemoteWriter:
         So a worker that is full or out of descriptors refuses before any byte is sent, and the caller loses nothing.
         """
         try:
-            async with asyncio.timeout(limits.data_timeout_s):
+            async with RunningTimeout(limits.data_timeout_s):
                 stream = await channel.bulk_stream(method(WORKER, "WriteBlock"))
         except TimeoutError:
             raise DeadlineExceeded(f"The worker did not accept a stream in {limits.data_timeout_s:g} s.") from None
@@ -156,7 +156,7 @@ class RemoteWriter:
     @asynccontextmanager
     async def _sending(self) -> AsyncIterator[None]:
         try:
-            async with asyncio.timeout(self._limits.data_timeout_s):
+            async with RunningTimeout(self._limits.data_timeout_s):
                 yield
         except AlluxioError as error:
             raise _not_cancelled(error) from error
@@ -188,7 +188,7 @@ class RemoteWriter:
     async def confirm(self, timeout_s: float) -> None:
         """Flush, and wait for the worker's answer also if nothing was sent."""
         try:
-            async with asyncio.timeout(timeout_s):
+            async with RunningTimeout(timeout_s):
                 await self._stream.write(self._repeated_command(offset=self.position, flush=True))
                 while await self._written_to() != self.position:
                     pass
@@ -201,7 +201,7 @@ class RemoteWriter:
     async def close(self) -> None:
         """Commit; when this returns, the worker has reported the block or file to the master."""
         try:
-            async with asyncio.timeout(self._limits.close_timeout_s):
+            async with RunningTimeout(self._limits.close_timeout_s):
                 if self._is_compared:
                     await self._stream.write(self._repeated_command(offset=self.position))
                 await self._stream.done_writing()
@@ -226,10 +226,10 @@ async def greet(channel: Channel, limits: WriteLimits) -> None:
     """Return when a worker has answered a call that changes nothing."""
     request = version_pb2.GetServiceVersionPRequest(serviceType="BLOCK_WORKER_CLIENT_SERVICE")
     try:
-        await channel.unary(method(version_service.SERVICE, "getServiceVersion"), request, limits.data_timeout_s)
+        await _call(channel, method(version_service.SERVICE, "getServiceVersion"), request, limits.data_timeout_s)
     except AlluxioError as error:
         if error.status not in (Status.UNIMPLEMENTED, Status.NOT_FOUND):  # these are answers, too
-            raise _not_cancelled(error) from error
+            raise
 
 
 async def put_block(channel: Channel, block: Any, data: bytes, limits: WriteLimits) -> None:
@@ -238,10 +238,7 @@ async def put_block(channel: Channel, block: Any, data: bytes, limits: WriteLimi
     Raises:   Unimplemented: the worker is an official or an older one.
     """
     block.data, block.crc32c = data, crc32c(data)
-    try:
-        await channel.unary(method(SMALL_BLOCKS, "PutBlock"), block, limits.data_timeout_s)
-    except AlluxioError as error:
-        raise _not_cancelled(error) from error
+    await _call(channel, method(SMALL_BLOCKS, "PutBlock"), block, limits.data_timeout_s)
 
 
 async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLimits, block: Any = None) -> Any:
@@ -254,6 +251,16 @@ async def put_file(channel: Channel, command: Any, data: bytes, limits: WriteLim
         return await channel.unary(method(SMALL_BLOCKS, "PutFile"), request, limits.close_timeout_s)
     except AlluxioError as error:
         raise _not_cancelled(error) from error
+
+
+async def _call(channel: Channel, rpc: Method, request: Any, timeout_s: float) -> None:
+    try:
+        async with RunningTimeout(timeout_s):
+            await channel.unary(rpc, request, None)
+    except AlluxioError as error:
+        raise _not_cancelled(error) from error
+    except TimeoutError:
+        raise DeadlineExceeded(f"{channel.address} did not answer {rpc.name} within {timeout_s:g} s.") from None
 
 
 def _not_cancelled(error: AlluxioError) -> AlluxioError:
@@ -348,7 +355,7 @@ class LocalBlockWriter:
         )
         stream = await channel.stream(method(WORKER, "CreateLocalBlock"))
         try:
-            async with asyncio.timeout(limits.data_timeout_s):
+            async with RunningTimeout(limits.data_timeout_s):
                 await stream.write(request)
                 reply = await stream.read()
             if reply is None or not reply.path:
@@ -431,7 +438,7 @@ class LocalBlockWriter:
         if refused_bytes:
             request.refusedBytes = refused_bytes
         try:
-            async with asyncio.timeout(self._limits.data_timeout_s):
+            async with RunningTimeout(self._limits.data_timeout_s):
                 await self._stream.write(request)
                 reply = await self._stream.read()
         except AlluxioError as error:
@@ -450,7 +457,7 @@ class LocalBlockWriter:
         """Commit."""
         self._close_file()
         try:
-            async with asyncio.timeout(self._limits.close_timeout_s):
+            async with RunningTimeout(self._limits.close_timeout_s):
                 if self._checksums is not None:
                     last = block_worker_pb2.CreateLocalBlockRequest(block_id=self._request.block_id)
                     last.checksums = self._checksums.record()

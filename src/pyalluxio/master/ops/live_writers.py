@@ -101,6 +101,13 @@ def paths_of(context: ReadContext, writer: WriterEntry) -> tuple[str, ...]:
     return path, paths.join(paths.parent(path), writer.own_name or inode.name)
 
 
+def current_path(context: ReadContext, file_id: int, path: str) -> str:
+    """Return the temporary path of a file if `hide` has taken it from `path`; else `path`."""
+    writer = context.tx.get(WRITERS, file_id) if file_id > 0 else None
+    both = () if writer is None else paths_of(context, writer)
+    return both[0] if path in both else path
+
+
 def hide(context: OpContext, file_id: int) -> bool:
     """Free the name of a silent writer's file.
 

@@ -279,6 +279,8 @@ async def _serve(conf: Configuration) -> None:
         on_exit.callback(hits.close)
         server = await _listen(conf, port, handlers, groups, verifier, times)
         hits.serve_links(server)
+        server.keep_silent = service.writes.paused.keep
+        service.writes.paused.is_in_service = reporting.is_in_service
         settings = _settings(conf, port._replace(number=server.port), server.offer, handlers)
         lender = Lender(
             handlers,

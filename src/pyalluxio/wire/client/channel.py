@@ -34,6 +34,7 @@ from pyalluxio.errors import (
 )
 from pyalluxio.obs.request_id import HEADER, current_id, new_id
 from pyalluxio.portable import IS_WINDOWS
+from pyalluxio.retry import RunningTimeout
 from pyalluxio.wire.auth.sasl import CHANNEL_ID_HEADER, PASSWORD, build_plain
 from pyalluxio.wire.auth.tls import ENABLED, Tls, connect_async
 from pyalluxio.wire.client import grpc_after_fork
@@ -168,7 +169,7 @@ class Channel:
         timeout_s = timeout_s or self.options.auth_timeout_s
         try:
             # The limit includes the wait for other calls' attempts, which would add up otherwise.
-            async with asyncio.timeout(timeout_s), self._sasl_lock:
+            async with RunningTimeout(timeout_s), self._sasl_lock:
                 if not self.is_authenticated:
                     with self._calling():
                         await self._log_in()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Protocol
 
+from pyalluxio.wire.auth.callers import Caller
 from pyalluxio.wire.auth.sasl import ANONYMOUS, ChannelRegistry, Identity
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.budget import POOL_BYTES
@@ -18,6 +19,9 @@ from pyalluxio.wire.server.sasl_service import Authenticator, SharedLogins
 CONNECTIONS_MAX = 32_768
 # How long a new connection may take to begin speaking HTTP/2, including its TLS handshake.
 HANDSHAKE_TIMEOUT_MS = 20_000
+
+# Returns when a connection that has not answered a ping has to be dropped; it is cancelled if the client answers.
+Grace = Callable[[Caller], Awaitable[None]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -66,6 +66,7 @@ NAME_BYTES_MAX: Final = 256
 # In metrics and logs.
 CALL_NAMES: Final = {GREETING: "OpenReadLink", BLOCK: "ReadBlock", PATH: "ReadPath"}
 
+_PROBES_MAX: Final = 127  # of Linux; they take 21 minutes with the default keepalive timeout
 _RECEIVED_BYTES: Final = 16 << 10
 _PREFIX_BYTES: Final = REQUEST.size
 _INPUT_BYTES_MAX: Final = 2 * _PREFIX_BYTES + NAME_BYTES_MAX + SUBJECT_BYTES_MAX
@@ -186,6 +187,8 @@ class ReadLink:
             connection.setblocking(False)
             # That of the direct port would also disconnect a reader that pauses with a full window.
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 0)
+            # The login decides when a suspended host is given up, so TCP must not do that sooner.
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES_MAX)
             self._peer = peer_name(connection.getpeername())
         except OSError as error:
             self.drop(str(error))

@@ -137,6 +137,7 @@ class SaslService:
         self._authenticator = authenticator
         self._registry = registry
         self._closing = asyncio.Event()
+        self.callers: dict[str, Caller | None] = {}  # the connections of this process's logins, by channel id
         self.keeps_channels = False  # once the server begins to stop
         self.offer: Offer | None = None  # of direct calls
         self.offers_reads = False  # on the same port
@@ -153,6 +154,7 @@ class SaslService:
         del first  # this call lasts as long as the login
         self._registry.register(channel_id, login.identity, time.monotonic())
         call.identity = login.identity  # whose connection and memory it takes
+        self.callers[channel_id] = call.caller
         withdraw = None
         messages = _Messages(requests)
         try:
@@ -175,6 +177,7 @@ class SaslService:
                 self._registry.renew(channel_id, login.identity)
         finally:
             messages.close()
+            self.callers.pop(channel_id, None)
             # A call in progress when the server stops may still need its identity at its end.
             if not self.keeps_channels:
                 self._registry.forget(channel_id)

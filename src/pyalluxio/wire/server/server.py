@@ -10,10 +10,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.fairness.turns import Turns
+from pyalluxio.wire.auth.callers import Caller
 from pyalluxio.wire.auth.sasl import ChannelRegistry
 from pyalluxio.wire.budget import Budget
 from pyalluxio.wire.links.call_frames import Offer
@@ -23,7 +24,7 @@ from pyalluxio.wire.server.call_shares import CallShares
 from pyalluxio.wire.server.call_times import CallTimes
 from pyalluxio.wire.server.direct_port import DirectPort
 from pyalluxio.wire.server.dispatcher import Dispatcher, Fatal
-from pyalluxio.wire.server.engine import Engine, Gate, ServerOptions
+from pyalluxio.wire.server.engine import Engine, Gate, Grace, ServerOptions
 from pyalluxio.wire.server.handlers import Handler, handlers_of
 from pyalluxio.wire.server.read_port import Answer, ReadPort
 from pyalluxio.wire.server.sasl_service import STALE_AFTER_S, Authenticator, SaslService, SharedLogins
@@ -39,7 +40,10 @@ BUDGET_TICK_S = 1.0
 
 
 class Server:
-    """One RPC port, and the direct port that it offers."""
+    """One RPC port, and the direct port that it offers.
+
+    keep_silent  the `Grace` for a peer with some channel ids; by default there is none, as always with `grpcio`
+    """
 
     def __init__(
         self,
@@ -66,6 +70,7 @@ class Server:
         self.direct: DirectPort | None = None
         self.reads: ReadPort | None = None
         self.offer: Offer | None = None
+        self.keep_silent: Callable[[str, Collection[str]], Awaitable[None]] | None = None
         self._host = host
         self._requested_port = port
         self.port = 0
@@ -103,7 +108,7 @@ class Server:
             gate=self._gate,
             on_refused=self._access.on_refused,
         )
-        engine = build_engine(self._engine_name, address, dispatcher, self._options, self.budget)
+        engine = build_engine(self._engine_name, address, dispatcher, self._options, self.budget, self._grace)
         try:
             self.port = await engine.start()
         except (RuntimeError, OSError) as error:
@@ -169,6 +174,11 @@ class Server:
                 self._sasl.close()
             await stopping
 
+    async def _grace(self, caller: Caller) -> None:
+        if self.keep_silent is not None:
+            callers = {"": caller} if self._sasl is None else self._sasl.callers
+            await self.keep_silent(caller.peer(), [key for key, each in callers.items() if each is caller])
+
     async def _end_stalled_calls(self) -> None:
         while True:
             await asyncio.sleep(BUDGET_TICK_S)
@@ -184,12 +194,14 @@ class Server:
                 self.registry.forget(channel_id)
 
 
-def build_engine(name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> Engine:
+def build_engine(
+    name: str, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget, grace: Grace
+) -> Engine:
     """Return the engine `name`."""
     if name in (ASYNCIO, NATIVE):
         from pyalluxio.wire.server.http2.engine import AsyncioEngine
 
-        return AsyncioEngine(address, dispatcher, options, budget)
+        return AsyncioEngine(address, dispatcher, options, budget, grace)
     if name == GRPCIO:
         if own_user.OF_THIS_PROCESS.is_restricted:
             raise ConfigurationError(f"The RPC engine {name!r} cannot enforce {own_user.PROPERTY}: use {ASYNCIO!r}.")

@@ -10,6 +10,7 @@ Rule 2: a writer waits while the master is persisting a file of this worker, or 
 Rule 3: no wait is longer than `WAIT_S_MAX`. If nothing was persisted in all that time, the next writers do not wait.
 Rule 4: a file that is written through does not wait, because it does not need the cache.
 Rule 5: with shares, each user has a queue, so that a writer who has reached their own limit delays no other user.
+Rule 6: clients that have fallen silent lose their unfinished blocks to a writer that waits (`paused_writers`).
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from typing import TypeVar
 from pyalluxio.errors import AlluxioError, OutOfSpace
 from pyalluxio.ids import InodeId
 from pyalluxio.obs.request_id import current_user
+from pyalluxio.worker.disk.paused_writers import PausedWriters
 from pyalluxio.worker.store import BlockStore
 
 log = logging.getLogger(__name__)
@@ -37,6 +39,8 @@ IDLE_S = 10.0
 # Each attempt asks the master which files are persisted by now.
 ATTEMPT_INTERVAL_S = 0.2
 ASK_TIMEOUT_S = 5.0
+# The time in which the blocks of a dropped client are discarded.
+DISCARDED_WITHIN_S = 5.0
 LOG_INTERVAL_S = 60.0
 
 _T = TypeVar("_T")
@@ -51,11 +55,12 @@ class WaitingWriters:
         """stored_files  returns those of the files that are in the under storage, or deleted"""
         self._store = store
         self._stored_files = stored_files
+        self.paused = PausedWriters()
         self.is_persisting = False  # the master is persisting a file of this worker; see `writers_pins`
         # By file, order of arrival and queue; the lowest of each queue is first.
         self._turns: dict[tuple[InodeId, int, str], asyncio.Event] = {}
         self._arrivals = itertools.count()
-        self._written_s = self._released_s = self._logged_s = -math.inf
+        self._written_s = self._released_s = self._dropped_s = self._logged_s = -math.inf
         self._is_stuck = False
 
     def __len__(self) -> int:
@@ -98,6 +103,8 @@ class WaitingWriters:
                         if pause_s <= 0:
                             self._is_stuck = self._released_s < began_s
                             raise OutOfSpace(f"{error} The writer has waited for {WAIT_S_MAX:g} s.") from None
+                        if self.paused.give_up():
+                            self._dropped_s = time.monotonic()
                         if not self._expects_room():
                             raise
                     self._log_wait()
@@ -117,6 +124,8 @@ class WaitingWriters:
             return True
 
     def _expects_room(self) -> bool:
+        if time.monotonic() - self._dropped_s < DISCARDED_WITHIN_S:
+            return True
         if self._is_stuck:
             return False
         if self.is_persisting:

@@ -119,8 +119,15 @@ class Reporting:
     @property
     def only_here(self) -> int:
         """How many blocks the leader must have copied before this worker may stop; 0 while it is in service."""
+        return self._left_to_copy() or 0
+
+    def is_in_service(self) -> bool:
+        """Return False while the leader says that this worker is decommissioned."""
+        return self._left_to_copy() is None
+
+    def _left_to_copy(self) -> int | None:
         leader = self._reporters.get(self._known.address or "") if self._to_all else self._reporters[""]
-        return 0 if leader is None else leader.only_here or 0
+        return None if leader is None else leader.only_here
 
     def masters(self) -> list[dict[str, Any]]:
         """Return the state of the reports to each master, for this worker's web page."""

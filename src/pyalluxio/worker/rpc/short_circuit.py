@@ -111,6 +111,7 @@ class ShortCircuit:
         block_id: BlockId | None = None
         keeps_failed = False
         checksums: Checksums | None = None  # official clients send none
+        end_stream = self._blocks.waiting_writers.paused.begin_stream()
         self._metrics.active_local += 1
         try:
             async for request in requests:
@@ -145,6 +146,7 @@ class ShortCircuit:
             raise for_stream(error) from error
         finally:
             self._metrics.active_local -= 1
+            end_stream()
             if not is_kept:
                 self._blocks.end_session(session)
 

@@ -65,6 +65,7 @@ class WriteStreams:
         self._commit_small = commit_small or commit
         self._commit_in_ufs = commit_in_ufs
         self._metrics = metrics
+        self.paused = blocks.waiting_writers.paused
         self.head_starts = HeadStarts(blocks, mounts, metrics, self._publisher)
 
     def write_block(self, requests: AsyncIterator[bytes], call: Any) -> AsyncIterator[Any]:
@@ -75,6 +76,7 @@ class WriteStreams:
     async def opened(self, command: Any) -> AsyncIterator[Target]:
         """Give the target of a stream's first command; what it has not committed is discarded afterwards."""
         self._metrics.active_writes += 1
+        end_stream = self.paused.begin_stream()
         try:
             target = await self._open(command)
             try:
@@ -83,6 +85,7 @@ class WriteStreams:
                 await target.discard()
         finally:
             self._metrics.active_writes -= 1
+            end_stream()
 
     def count_received(self, length: int) -> None:
         self._metrics.add(counters.BYTES_WRITTEN_REMOTE, length)

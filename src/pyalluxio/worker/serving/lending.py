@@ -89,6 +89,8 @@ class Lender:
             await self._logins.keep(exchange, call)
         elif subject == messages.WHO:
             await self._logins.watch(exchange, call)
+        elif subject == messages.SILENT:
+            await self._writes.paused.keep(*unpacked(await _next(exchange)))
         elif subject == messages.UPKEEP:
             await upkeep(exchange)
         else:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import closing, suppress
 
 from pyalluxio.errors import AlluxioError, Unavailable
@@ -84,6 +84,15 @@ class LinkedLogins:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         await answered.wait()
+
+    async def keep_silent(self, peer: str, channel_ids: Collection[str]) -> None:
+        """Like `PausedWriters.keep`: only the main process knows all streams of a channel."""
+        with (
+            suppress(AlluxioError),
+            closing(self._link.begin(opening(messages.SILENT, Call(ANONYMOUS, None)))) as asked,
+        ):
+            asked.post(packed((peer, tuple(channel_ids))))
+            await asked.receive()
 
     async def _follow(self, exchange: Exchange, channel_id: str, registry: ChannelRegistry) -> None:
         # After an error the channel stays unknown here, and its client logs in again.

@@ -10,6 +10,7 @@
     MEND     S: block id, start, end                           M ends the exchange when these bytes are mended
     LOGIN    M: an empty message, once it knows the login; S cancels the exchange when the login ends
     WHO      M: the identity of a channel, if it knows one; M ends the exchange when the login ends
+    SILENT   S: a peer, its channel ids                        M ends the exchange when that client has to be dropped
     UPKEEP   see `upkeep`
     a path   S: requests …         M: responses …              any other call, for the main process's handler
 
@@ -26,7 +27,7 @@ from pyalluxio.wire.auth.sasl import Identity
 from pyalluxio.wire.server.handlers import Call
 
 READ, PART, PATH, WRITE, UPKEEP = "read", "part", "path", "write", "upkeep"
-LOGIN, WHO, MEND, RIGHT, HITS = "login", "who", "mend", "right", "hits"
+LOGIN, WHO, MEND, RIGHT, HITS, SILENT = "login", "who", "mend", "right", "hits", "silent"
 RESERVE, CLEAR, CHUNK, COMMIT, DISCARD = "reserve", "clear", "chunk", "commit", "discard"
 
 

@@ -21,7 +21,7 @@ from pyalluxio.ids import file_id_of_block, sequence_number
 from pyalluxio.journal.entries import PERSISTED, TO_BE_PERSISTED
 from pyalluxio.master.blocks.holds import Holds
 from pyalluxio.master.namespace.operations import FileSystemMaster
-from pyalluxio.master.ops import checks, older_version, write_through
+from pyalluxio.master.ops import checks, live_writers, older_version, write_through
 from pyalluxio.master.ops.append import Extends
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import READ, WRITE
@@ -192,6 +192,7 @@ def _check_either(context: ReadContext, of_proxy: ReadContext | None, inode_id: 
 
 def _to_write_object(context: ReadContext, question: Any) -> Any:
     path, ufs_path = _place(context, question.mountId, question.ufsPath)
+    path = live_writers.current_path(context, question.id, path)
     found = lookup(context.tx, path)
     inode = found.inode
     checks.check_writer(

@@ -1,6 +1,7 @@
 """The engine on the event loop: it serves its sockets itself, without threads, and supports every kind of RPC.
 
-Rule 1: a connection that is lost cancels its calls. One that is silent gets a ping, and is lost if it stays silent.
+Rule 1: a connection that is lost cancels its calls. One that is silent gets a ping, and is lost if it stays silent
+        beyond the keepalive timeout and its `Grace`.
 Rule 2: calls wait while the socket is full. A client that causes further answers and does not read them is dropped.
 Rule 3: a TLS handshake is bounded like a silent connection and like a call without a login. It has a place at the port
         and memory of the budget, loses both to newer clients, and must end within the time for the first settings.
@@ -28,7 +29,7 @@ from pyalluxio.wire.auth.tls import ServerContexts
 from pyalluxio.wire.budget import Account, Budget
 from pyalluxio.wire.links.encryption import RECORD_BYTES, TlsSession, accept
 from pyalluxio.wire.server.dispatcher import Dispatcher
-from pyalluxio.wire.server.engine import HANDSHAKE_TIMEOUT_MS, ServerOptions
+from pyalluxio.wire.server.engine import HANDSHAKE_TIMEOUT_MS, Grace, ServerOptions
 from pyalluxio.wire.server.http2.calls import ServedCall, Services
 from pyalluxio.wire.server.http2.connection import Connection
 from pyalluxio.wire.server.http2.frames import Violation
@@ -55,8 +56,11 @@ TIMER_MIN_S = 0.01
 class AsyncioEngine:
     """Serves the handlers of a dispatcher on the running event loop."""
 
-    def __init__(self, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget) -> None:
+    def __init__(
+        self, address: str, dispatcher: Dispatcher, options: ServerOptions, budget: Budget, grace: Grace
+    ) -> None:
         self.options = options
+        self.grace = grace
         open_paths = frozenset(path for path, handler in dispatcher.handlers.items() if not handler.authenticated)
         self.services = Services(dispatcher, open_paths, budget)
         self.clients: set[_Client] = set()
@@ -120,6 +124,7 @@ class _Client(asyncio.BufferedProtocol):
         self._flushing: asyncio.Handle | None = None
         self._is_closing = False
         self._heard_s = 0.0
+        self._grace: asyncio.Task[None] | None = None  # while a ping is overdue
         self._answers: Account | None = None  # of what the client has caused while it did not read
         self._intake: Intake | None = None
         self._handshake: Intake | None = None  # takes the bytes of TLS until it is established
@@ -195,7 +200,7 @@ class _Client(asyncio.BufferedProtocol):
             self.connection.go_away(violation.code, str(violation))
             self.close(Status.INTERNAL, str(violation))
             return len(data)
-        if not had_settings and self.connection.has_settings:
+        if self._grace is not None or (not had_settings and self.connection.has_settings):
             self._check()
         for stream in streams:
             call = self._calls.get(stream.id)
@@ -268,6 +273,7 @@ class _Client(asyncio.BufferedProtocol):
         self._is_closing = True
         self.resume_writing()
         self._timer.cancel()
+        self._end_grace()
         self._slot.release()
         self._engine.clients.discard(self)
         if self._intake is not None:
@@ -315,6 +321,7 @@ class _Client(asyncio.BufferedProtocol):
 
     def _check(self) -> None:
         """Send a ping if nothing has arrived for the keepalive time."""
+        self._end_grace()
         options = self._engine.options
         left_s = self._heard_s + options.keepalive_time_ms / 1000 - self._loop.time()
         if left_s > 0:
@@ -330,10 +337,19 @@ class _Client(asyncio.BufferedProtocol):
         if self._heard_s > heard_before_s:
             self._check()
         elif is_last:
-            self.drop(f"it has not answered a ping for {self._engine.options.keepalive_timeout_ms / 1000:g} s")
+            self._grace = self._loop.create_task(self._drop_after_grace(), name="silent-client")
         else:
             # If this process was paused, the answer has arrived and was not read yet.
             self._set_timer(LAST_BYTES_S, partial(self._check_answer, heard_before_s, is_last=True))
+
+    async def _drop_after_grace(self) -> None:
+        await self._engine.grace(self)
+        self.drop(f"it has not answered a ping, and was silent for {self._loop.time() - self._heard_s:.0f} s")
+
+    def _end_grace(self) -> None:
+        if self._grace is not None:
+            self._grace.cancel()
+            self._grace = None
 
     def _set_timer(self, delay_s: float, callback: Callable[[], None]) -> None:
         self._timer.cancel()
