@@ -1,5 +1,5 @@
-# Shortcuts for people who work on the code; the README's two commands need no make.
-.PHONY: check lint lock test full e2e sim sim-mutants soak soak-failover soak-catch-up soak-backup bench dist docs site site-serve wire
+# Shortcuts for people who work on the code; the README's commands need no make.
+.PHONY: check lint lock test full e2e sim sim-mutants soak soak-failover soak-catch-up soak-backup bench dist release docs site site-serve wire
 
 # The environment that bin/test makes, unless another Python is named: make check PYTHON=/path/to/python
 PYTHON ?= .venv/bin/python
@@ -51,6 +51,10 @@ bench: ## all tables of the manual; peers that are not installed are left out (d
 
 dist: ## dist/pyalluxio-VERSION-linux-ARCH.tar.gz, which runs on hosts without a network
 	tools/make-archive.sh
+
+release: ## dist/release: both distributions, the archive, the chart and the site; runs the main job from the wheels
+	bin/test --version
+	$(PYTHON) tools/make_release.py
 
 docs: ## remake docs/reference and the dashboard from the code
 	$(PYTHON) tools/generate_reference.py

@@ -18,6 +18,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from io import BytesIO
 from pathlib import Path
@@ -77,13 +78,6 @@ def main() -> None:
 
 def pack(archive: Path, top: str, wheels: dict[str, Path], index: str) -> None:
     """Write the archive: one folder `top`, readable by all users, owned by the user who unpacks it."""
-
-    def for_everybody(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid = entry.gid = 0
-        entry.uname = entry.gname = "root"
-        entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
-        return entry
-
     files = [ROOT / name for name in FILES]
     for folder in FOLDERS:
         files += [file for file in sorted((ROOT / folder).rglob("*")) if file.is_file()]
@@ -103,15 +97,29 @@ def pack(archive: Path, top: str, wheels: dict[str, Path], index: str) -> None:
     temporary.replace(archive)
 
 
+def for_everybody(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+    entry.uid = entry.gid = 0
+    entry.uname = entry.gname = "root"
+    entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
+    return entry
+
+
 def own_wheel() -> Path:
-    """Return the wheel of this clone's program, made now by the locked build tools."""
+    """Return the wheel of this clone's program, made now."""
     folder = ROOT / "dist/wheels/own"
     shutil.rmtree(folder, ignore_errors=True)
+    return build(ROOT, "wheel", folder)
+
+
+def build(project: Path, target: str, folder: Path) -> Path:
+    """Build the "wheel" or the "sdist" of a project with the locked build tools; return its file in `folder`."""
     tools = fetched("build", lock_files.read(ROOT, lock_files.BUILD), "install", "--no-compile", "--target")
-    command = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(folder)]
-    subprocess.run(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": str(tools)}, stdout=subprocess.PIPE, check=True)
-    (wheel,) = folder.glob("*.whl")
-    return wheel
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as scratch:
+        command = [sys.executable, "-m", "hatchling", "build", "--target", target, "--directory", scratch]
+        subprocess.run(command, cwd=project, env={**os.environ, "PYTHONPATH": str(tools)}, check=True)
+        (built,) = Path(scratch).iterdir()
+        return shutil.move(built, folder / built.name)
 
 
 def libraries_for(python: str, machine: str) -> list[Path]:

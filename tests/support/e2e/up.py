@@ -29,10 +29,14 @@ def shell_of(home: Path, endpoint: str) -> dict[str, str]:
 
 
 class User:
-    """`variables` is the environment of the commands; a value None in a call unsets a variable."""
+    """`variables` is the environment of the commands; a value None in a call unsets a variable.
+
+    program  the words that call `alluxio`
+    """
 
     def __init__(self, home: Path, endpoint: str) -> None:
         self.home = home
+        self.program = PROGRAM
         self.folder = home / ".local/state/pyalluxio/up"
         self.variables = shell_of(home, endpoint)
         self.port = free_port()
@@ -58,7 +62,7 @@ class User:
         return err + out
 
     def alluxio(self, *words: str | Path, code: int = 0, **variables: str | None) -> str:
-        return self.run([*PROGRAM, *map(str, words)], code=code, **variables)
+        return self.run([*self.program, *map(str, words)], code=code, **variables)
 
     def up(self, *words: str | Path, code: int = 0, **variables: str | None) -> str:
         return self.alluxio(*self.up_words, *words, code=code, **variables)
