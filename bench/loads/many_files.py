@@ -35,6 +35,7 @@ from bench.site import START_TIMEOUT_S, TIMEOUT_S, Site
 FILE_BYTES, SAMPLE_FILES, PASSES, PROBE_FILES = 4096, 2000, 5, 20
 FIRST_CONTAINER = 1 << 22  # the masters' own ids stay below it
 DEFAULT_AGE_S = 60
+DROP_BLOCK_S = 20e-6
 
 
 def path_of(number: int) -> str:
@@ -174,11 +175,21 @@ class FullCache(Site):
         yield cell("calls to the leader", (self.leader_calls() - before) / len(paths), "{:.3f}")
         yield cell("requests to the bucket", self.bucket.counts()["requests"] / len(paths), "{:.3f}")
 
+    def slowest_call_s(self) -> float:
+        slowest_s, end_s = 0.0, time.monotonic() + 1 + len(self.numbers) * DROP_BLOCK_S
+        while time.monotonic() < end_s:
+            slowest_s = max(slowest_s, seconds(self.fs.get_status, "/"))
+            time.sleep(0.1)
+        return slowest_s
+
     def restart(self, load: str) -> Iterator[Cell]:
         """Set the maximum age, start the worker, and wait until all masters know its blocks."""
         worker, cell = self.cluster.worker, partial(Cell, column=self.title, form="{:,.1f} s", table=f"{load}: start")
         if worker.is_running:
             yield cell("the worker stops", value=seconds(worker.stop))
+            yield cell(
+                "the slowest call while the leader drops its blocks", value=self.slowest_call_s(), form="{:.2f} s"
+            )
         self.start_masters()
         self.set_age(load)
         expected = worker.log_text().count("Registered with") + len(self.quorum.masters)

@@ -294,8 +294,8 @@ class Supply:
         changed, self._changed = self._changed, {}
         ledger = self._recalls.ledger
         loads, self._loaded = {*self._loading, *self._loaded}, []
-        while changed:
-            budget = StepBudget(2 * STEP_PATHS)
+        while changed and self.outboxes:
+            budget, began_s = StepBudget(STEP_PATHS), self._now_s()
             with self._master.view() as context:
                 while changed and budget.left > 0:
                     inode_id, have_blocks_moved = changed.popitem()
@@ -317,7 +317,8 @@ class Supply:
                     is_fetched = is_read and inode.persistence_state == PERSISTED and not inode.is_directory
                     if is_held or (is_fetched and (have_blocks_moved or is_leasable(context, path, inode))):
                         self._offer_to_owner(path, with_folders=is_loaded or ledger.surveyed.isdisjoint(chain))
-            await asyncio.sleep(0)
+            # When a worker stops, all its blocks move at once. Calls keep half of the time.
+            await asyncio.sleep(self._now_s() - began_s if changed else 0)
 
     def _offer_to_owner(self, path: str, *, with_folders: bool = True) -> None:
         is_wanted = len(path) <= PATH_BYTES_MAX and self.demand.tree_of(path) is not None
