@@ -30,8 +30,8 @@ from pyalluxio.web.pages.site import Site, closed, page_number
 from pyalluxio.web.sources import history
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.master_sources import MasterSources
-from pyalluxio.web.views import numbers, words
-from pyalluxio.web.views.hits import hit_rate, hits
+from pyalluxio.web.views import numbers
+from pyalluxio.web.views.hits import hits, savings
 from pyalluxio.web.views.master import master, quorum_of
 from pyalluxio.web.views.mounts import mounts
 from pyalluxio.web.views.workers import workers
@@ -82,11 +82,7 @@ def build(
         facts = await shown()
         view = master(known_to_caller(request, facts))
         use = await sources.hits(user_of(request), None)
-        saving = (
-            ()
-            if use is None
-            else (("Hit rate", hit_rate(use["total"])), ("Saved", words.size(use["total"]["savedBytes"])))
-        )
+        saving = {} if use is None else savings(use["total"])
         return await site.page(request, "master.html", view, name=facts.address, leads=facts.is_serving, saving=saving)
 
     async def hits_page(request: Request) -> Response:

@@ -126,6 +126,10 @@ def test_from_a_bucket_to_a_cached_read(user: User, s3: S3Server, service: OddSe
             urlopen(Asked(f"http://{member.address('web')}/", headers={"Host": "site.example"}), timeout=TIMEOUT_S)
         refusal.value.close()
         urlopen(f"http://{member.address('web')}/", timeout=TIMEOUT_S).close()
+    with urlopen(f"http://{cluster.masters[0].address('web')}/", timeout=TIMEOUT_S) as page:
+        shown = " ".join(re.sub("<[^>]*>", "", "<" + page.read().decode().partition("<main")[2]).split())
+    assert re.match(rf"Cache of s3://{bucket}/shop/2026/? The S3 endpoint is {user.endpoint}\. .*Saved\d", shown), shown
+    assert not re.search("Term|leads|uploads", shown)
     if os.geteuid() == 0:
         for port in (user.port, *(member.ports[kind] for member in cluster.members for kind in ("rpc", "web"))):
             assert is_closed_to_others(port), "another user could mount this user's home folder"

@@ -64,6 +64,16 @@ class HitsView(Struct, frozen=True):
     age_costs: tuple[Mapping[str, Any], ...] = ()
 
 
+def savings(total: Mapping[str, Any]) -> dict[str, str]:
+    """Return the figures of all reads, by their captions."""
+    return {
+        "Hit rate": hit_rate(total),
+        "Read": words.size(total["readBytes"]),
+        "From storage": words.size(total["fetchedBytes"]),
+        "Saved": words.size(total["savedBytes"]),
+    }
+
+
 def hits(use: Mapping[str, Any]) -> HitsView:
     """Return the page for the result of `client.admin.cache_use.content`."""
     total, counted_ms = use["total"], use["cachedBytesCountedMs"]
@@ -75,10 +85,7 @@ def hits(use: Mapping[str, Any]) -> HitsView:
     return HitsView(
         sentence=f"What the cache has done in the last {words.span(use['nowMs'] - use['sinceMs'])}.",
         figures=(
-            ("Hit rate", hit_rate(total)),
-            ("Read", words.size(total["readBytes"])),
-            ("From storage", words.size(total["fetchedBytes"])),
-            ("Saved", words.size(total["savedBytes"])),
+            *savings(total).items(),
             ("Cached", f"{words.size(total['cachedBytes'])} of {words.size(use['capacityBytes'])}"),
         ),
         advice=advice(use),

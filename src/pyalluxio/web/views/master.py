@@ -9,6 +9,7 @@ from pyalluxio.client.admin.problems import Problem
 from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.views import words
 from pyalluxio.web.views.activity import Chart, LeaderRow, charts, leaders
+from pyalluxio.web.views.host_cache import HostCacheView, host_cache
 from pyalluxio.web.views.mounts import MountRow, mounts
 from pyalluxio.web.views.problems import problems
 from pyalluxio.web.views.quorum import QuorumView, quorum
@@ -27,6 +28,7 @@ class MasterView(Struct, frozen=True):
     problems  those of the whole cluster, and their fixes
     charts    of the last hour; on a standby only the cache, since it has no calls
     leaders   recent leaders
+    up        under `alluxio up`, what the page shows in place of leaders and terms
     """
 
     address: str
@@ -44,6 +46,7 @@ class MasterView(Struct, frozen=True):
     version: str
     started: str
     running_for: str
+    up: HostCacheView | None
 
 
 def master(facts: MasterFacts) -> MasterView:
@@ -67,6 +70,7 @@ def master(facts: MasterFacts) -> MasterView:
         version=facts.version,
         started=words.time_text(facts.started_ms),
         running_for=words.span(facts.now_ms - facts.started_ms),
+        up=host_cache(facts, ROWS_MAX),
     )
 
 
