@@ -62,6 +62,11 @@ metrics:
   # Adds the annotations prometheus.io/scrape, port and path to masters and workers.
   enabled: false
   podAnnotations: {}
+  # A PrometheusRule with files/alerts.yaml; it needs the Prometheus Operator.
+  alerts:
+    enabled: false
+    labels: {}  # those by which your Prometheus selects rules
+    selector: ""  # label matchers for this release's series; by default `namespace` and `pod`
 
 # Each master has one volume, for its journal and its metadata store.
 journal:

@@ -6,11 +6,12 @@ import ipaddress
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from pyalluxio.conf import text_file
 from pyalluxio.errors import ConfigurationError
 from pyalluxio.wire.auth import tls
+from pyalluxio.wire.auth.expiry import expiry_s
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -47,14 +48,11 @@ def expiring_files(conf: Configuration) -> Iterator[str]:
     """Yield a sentence for the own certificate and for the authority's, if they expire soon."""
     if not conf.boolean(tls.ENABLED):
         return
-    from pyalluxio.processes.setup.authority import read_certificates
-
-    # A chain ends with its first certificate to expire. Of several authorities, the older ones are being replaced.
-    for key, pick in ((tls.CERTIFICATE, min), (tls.CA, max)):
+    for key in (tls.CERTIFICATE, tls.CA):
         if path := conf.text_or_none(key):
             with suppress(ConfigurationError):  # reported when the file is used
-                ends_s = pick(each.not_valid_after_utc.timestamp() for each in read_certificates(Path(path)))
-                if text := expiry(path, ends_s):
+                ends_s = expiry_s(text_file.read(path).content.encode(), is_authority=key == tls.CA)
+                if ends_s is not None and (text := expiry(path, ends_s)):
                     yield text
 
 

@@ -17,10 +17,24 @@ from pyalluxio.obs.histogram import Histogram
 from pyalluxio.obs.known_metrics import known
 from pyalluxio.web.auth.access import sees_all_metrics
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
+from pyalluxio.wire.auth.expiry import expiry_s
+from pyalluxio.wire.auth.tls import Tls, files_of
 
 T = TypeVar("T")
+Read = Callable[[], Awaitable[Numbers]]
 
 _PERCENTILES = {"p50": 0.5, "p75": 0.75, "p95": 0.95, "p98": 0.98, "p99": 0.99, "p999": 0.999}
+
+
+def of_certificates(tls: Tls | None) -> dict[str, Samples]:
+    """Return the metric of the certificates in use, so that a renewal with invalid files does not end an alert."""
+    samples: Samples = {}
+    if tls is not None:
+        pems = files_of(tls).read()
+        for name, pem in (("own", pems.certificate), ("authority", pems.ca)):
+            if pem and (ends_s := expiry_s(pem, is_authority=name == "authority")) is not None:
+                samples[name,] = ends_s
+    return {"alluxio_certificate_expiry_timestamp_seconds": samples}
 
 
 def as_json(numbers: Numbers) -> dict[str, Any]:
@@ -75,19 +89,19 @@ def _shared(numbers: Numbers) -> Numbers:
     return Numbers(kept(numbers.gauges), kept(numbers.counters), kept(numbers.timers), labelled, numbers.texts)
 
 
-def routes(read: Callable[[], Awaitable[Numbers]]) -> list[BaseRoute]:
-    """Return the routes of both forms; `read` gives the numbers of now."""
+def routes(read: Read, scrape: Read | None = None) -> list[BaseRoute]:
+    """Return the routes of both forms; `read` gives the numbers of now, and `scrape` more for Prometheus."""
 
-    async def shown(request: Request) -> Numbers:
-        numbers = await read()
+    def shown(request: Request, numbers: Numbers) -> Numbers:
         return numbers if sees_all_metrics(request) else _shared(numbers)
 
     async def json(request: Request) -> Response:
-        return JSONResponse(as_json(await shown(request)))
+        return JSONResponse(as_json(shown(request, await read())))
 
     async def prometheus(request: Request) -> Response:
+        numbers = shown(request, await (scrape or read)())
         # In a thread: the loop, which also serves the cluster, gets its turn in between.
-        return Response(await asyncio.to_thread(_text, await shown(request)), media_type=CONTENT_TYPE_LATEST)
+        return Response(await asyncio.to_thread(_text, numbers), media_type=CONTENT_TYPE_LATEST)
 
     return [
         Route("/metrics/json", json),

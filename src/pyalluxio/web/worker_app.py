@@ -30,6 +30,7 @@ from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.views.numbers import of_worker
 from pyalluxio.web.views.words import percent
 from pyalluxio.web.views.worker import worker
+from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.worker.status import WorkerStatus
 
 NAVIGATION = (("/", "Overview"), ("/numbers", "Metrics"), ("/logs", "Log"), ("/config", "Configuration"))
@@ -50,6 +51,7 @@ class WorkerPages(Struct):
     status: WorkerStatus | None = None
     waiting_for: str = "It is opening its directories."
     own_calls: OwnCalls = field(default_factory=OwnCalls)
+    tls: Tls | None = None
 
 
 def build(source: WorkerPages, guard: Guard | None = None) -> Any:
@@ -125,7 +127,7 @@ def build(source: WorkerPages, guard: Guard | None = None) -> Any:
         return JSONResponse({**found, **dict.fromkeys(unknown, "N/A")})
 
     async def numbers() -> Numbers:
-        return numbers_of(source.status)
+        return numbers_of(source)
 
     def readiness() -> health.Readiness:
         if source.status is None:
@@ -192,12 +194,13 @@ def official_overview(state: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def numbers_of(status: WorkerStatus | None) -> Numbers:
+def numbers_of(source: WorkerPages) -> Numbers:
     """Return the metrics of a worker; a starting one only has those of its process, and is not registered."""
     own, texts = OF_THIS_PROCESS.gauges("Worker"), OF_THIS_PROCESS.texts()
+    status, labelled = source.status, metrics.of_certificates(source.tls)
     if status is None:
-        return Numbers(own, labelled={"alluxio_worker_is_registered": {(): 0}}, texts=texts)
-    labelled = status.call_times.labelled()
+        return Numbers(own, labelled={**labelled, "alluxio_worker_is_registered": {(): 0}}, texts=texts)
+    labelled |= status.call_times.labelled()
     labelled["alluxio_worker_is_registered"] = {(): int(status.reporting.is_registered)}
     labelled |= {name: {(): count} for name, count in (hedged_requests.TOTALS | limits.TOTALS).items()}
     if status.processes is not None:

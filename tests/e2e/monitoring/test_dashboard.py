@@ -1,4 +1,4 @@
-"""The dashboard and the alarms of the documentation, asked of a real Prometheus that watches a real cluster."""
+"""The dashboard and the alert rules, asked of a real Prometheus that watches a real cluster."""
 
 from __future__ import annotations
 
@@ -12,11 +12,13 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.support import alerts
 from tests.support.e2e import quorum
 from tests.support.e2e.cluster import HOST, Cluster
 from tests.support.ports import free_port
@@ -41,8 +43,8 @@ Ask = Callable[[str], list[Any]]
 
 
 @pytest.fixture(scope="module")
-def ask(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
-    """Return what asks a Prometheus that has scraped a cluster at work, twice at least."""
+def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Ask]]:
+    """Return a cluster at work, and what asks a Prometheus that has scraped it, twice at least."""
     assert PROMETHEUS is not None
     folder = tmp_path_factory.mktemp("watched")
     with quorum.running(folder) as masters:
@@ -58,7 +60,10 @@ def ask(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
         ]
         settings = folder / "prometheus.yml"
         # YAML reads JSON.
-        settings.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs}))
+        intervals = {"scrape_interval": "1s", "evaluation_interval": "1s"}
+        settings.write_text(json.dumps({"global": intervals, "scrape_configs": jobs, "rule_files": ["alerts.yaml"]}))
+        # The real waits are tested by `tests/unit/test_alerts.py`.
+        (folder / "alerts.yaml").write_text(re.sub(r"for: \d+m", "for: 2s", alerts.FILE.read_text()))
         port = free_port()
         command = [PROMETHEUS, f"--config.file={settings}", f"--storage.tsdb.path={folder / 'data'}"]
         with (folder / "prometheus.log").open("wb") as log:
@@ -88,12 +93,17 @@ def ask(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
                     return bool(up) and up[0]["value"][1] == "4" and bool(twice)
 
                 wait_until(is_watched, TIMEOUT_S, "Prometheus to see all four processes")
-            yield query
+            yield cluster, query
         finally:
             print((folder / "prometheus.log").read_text()[-3000:])
             process.kill()
             process.wait(TIMEOUT_S)
             worker.kill()
+
+
+@pytest.fixture
+def ask(watched: tuple[Cluster, Ask]) -> Ask:
+    return watched[1]
 
 
 def test_every_panel_has_data(ask: Ask) -> None:
@@ -118,16 +128,30 @@ def test_every_panel_has_data(ask: Ask) -> None:
     assert "$" not in "".join(text.replace("$__rate_interval", "") for _, text in queries)
 
 
-def test_alarms_of_the_documentation(ask: Ask) -> None:
-    """They are copied as they are: each must be understood, know its metric, and be quiet on a healthy cluster."""
-    page = (ROOT / "docs/operate/watching.md").read_text()
-    rows = re.findall(r"^\| `([^`]+)`(?: for (\d+) min)? \| ", page, re.MULTILINE)
-    alarms = [(text, 60 * int(minutes or 0)) for text, minutes in rows if re.search(r" (<|>|==) ", text)]
-    assert len(alarms) >= 6
-    for text, lasts_s in alarms:
-        if "fsync" in text:
-            ask(text)  # the disk of this machine may be as slow as the alarm says
-        else:
-            wait_until(lambda text=text: ask(text) == [], lasts_s, f"quiet of {text}")  # type: ignore[misc]
-        metric = re.split(r" (?:<|>|==) ", text)[0]
-        wait_until(lambda metric=metric: ask(metric), TIMEOUT_S, f"a value of {metric}")  # type: ignore[misc]
+def test_the_servers_export_every_metric_of_the_alerts(ask: Ask) -> None:
+    """A rule with a wrong name or label never fires."""
+    for name, selector in alerts.selectors():
+        # The next test has a problem, and `security/test_secure_setup.py` has certificates.
+        if name not in ("alluxio_problem", "alluxio_certificate_expiry_timestamp_seconds"):
+            wait_until(partial(ask, name + selector), TIMEOUT_S, f"a value of {name}{selector}")
+
+
+def test_an_alert_fires_for_a_problem_of_the_doctor_and_ends_with_it(watched: tuple[Cluster, Ask]) -> None:
+    """A lost file has to reach the operator, and a healthy cluster must not."""
+    cluster, ask = watched
+
+    def firing() -> set[tuple[str, str]]:
+        # The disk of this machine may really be slow, or almost full.
+        series = ask('ALERTS{alertstate="firing",alertname!="AlluxioJournalSlow",kind!~".*-disk-low"}')
+        return {(each["metric"]["alertname"], each["metric"].get("kind", "")) for each in series}
+
+    wait_until(lambda: not firing(), TIMEOUT_S, "no alert")
+    with cluster.file_system() as files:
+        files.write_bytes("/only-copy", b"x", write_type="MUST_CACHE")
+    cluster.worker.kill()
+    expected = {("AlluxioServerDown", ""), ("AlluxioError", "lost-files"), ("AlluxioWarning", "silent-workers")}
+    wait_until(lambda: firing() == expected, 2 * TIMEOUT_S, "the alerts of a dead worker")
+    problems = json.loads(cluster.alluxio("info", "doctor", "problems", "--json").stdout)["problems"]
+    assert {each["kind"] for each in problems} == {each["metric"]["kind"] for each in ask("alluxio_problem")}
+    cluster.worker.start()
+    wait_until(lambda: not firing(), TIMEOUT_S, "the end of the alerts")

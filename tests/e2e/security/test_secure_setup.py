@@ -8,6 +8,7 @@ import re
 import shlex
 import ssl
 import subprocess
+import time
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -21,6 +22,7 @@ from pyalluxio.errors import Unauthenticated
 from pyalluxio.processes import local_cluster
 from pyalluxio.processes.setup import node_certificate
 from pyalluxio.processes.setup.authority import Authority
+from pyalluxio.wire.auth.tls import DAY_S, Tls, client_context
 from tests.peer import spark
 from tests.peer.shells import official_shells
 from tests.support import oidc
@@ -179,6 +181,19 @@ def test_an_issuer_rotates_its_keys_under_a_running_client(site: Site, tmp_path:
     assert site.root.get_status(f"/shared/round{rounds}").owner == "carol"
 
 
+def days_left(site: Site, certificate: str) -> list[int]:
+    """Return how long a certificate lasts, by the metrics of the master and of the worker."""
+    cluster = local_cluster.open_existing(site.conf.parent)
+    tls = Tls.of(conf.load(environ={"ALLUXIO_CONF_DIR": str(site.alice)}))
+    assert cluster is not None and tls is not None
+    pattern, ends_s = rf'alluxio_certificate_expiry_timestamp_seconds{{certificate="{certificate}"}} (.+)', []
+    for member in cluster.members:
+        url = f"https://{member.address('web')}/metrics"
+        with urllib.request.urlopen(url, context=client_context(tls), timeout=60) as page:
+            ends_s += re.findall(pattern, page.read().decode())
+    return [round((float(end_s) - time.time()) / DAY_S) for end_s in ends_s]
+
+
 def test_the_doctor_sees_a_certificate_that_expires_soon(site: Site) -> None:
     """On the day that it does, no client can connect. A renewal needs no restart."""
     folder, variables = site.conf / "tls", {"ALLUXIO_CONF_DIR": str(site.alice)}
@@ -188,8 +203,11 @@ def test_the_doctor_sees_a_certificate_that_expires_soon(site: Site) -> None:
     node_certificate.install(folder, node_certificate.sign(signer, key, node_certificate.LOOPBACK, days=3))
     try:
         report = succeeds("info", "doctor", "problems", "--strict", "--json", variables=variables).stdout
+        assert days_left(site, "own") == [3, 3]
+        assert min(days_left(site, "authority")) > 365
     finally:
         node_certificate.provide_for_loopback(folder)
+    assert min(days_left(site, "own")) > 90
     problems = [(each["kind"], each["severity"]) for each in json.loads(report)["problems"]]
     assert problems.count(("certificate-expires", "warning")) == 2, "of the master and of the worker"
 

@@ -225,7 +225,7 @@ class MasterProcess:
         disk = JournalDiskWatch(Path(conf.text("alluxio.master.journal.folder")), state.snapshots, metastore)
         pages = MasterPages(master, node.status, disk, self._host, self._own_journal_address, rpc_address)
         backups = Backups(conf, lambda: state.frozen(self._shorten(node)), master.clock.now_ms)
-        numbers = MasterNumbers(master, node, state, disk, backups, rpc_address)
+        numbers = MasterNumbers(master, node, state, disk, backups, rpc_address, pages.recent_problems, self._tls)
         level = LevelRise(master, master.pipeline.submit, node.status, lambda: master.configuration.conf, master.clock)
         has_certificates = self._tls is not None and (self._tls.is_mutual or self._tls.is_secure)
         workers_allowed = WorkerAdmission(conf.items(WORKERS_ALLOWED), has_certificates=has_certificates)

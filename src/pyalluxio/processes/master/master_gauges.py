@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -39,12 +40,14 @@ from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.sources.storage_spaces import StorageSpaces
 
 if TYPE_CHECKING:
+    from pyalluxio.client.admin.problems import Problem
     from pyalluxio.journal.status import JournalStatus
     from pyalluxio.master.jobs.jobs import JobTotals
     from pyalluxio.master.master import Master
     from pyalluxio.master.metastore.durable_state import DurableState
     from pyalluxio.master.metastore.journal_disk import JournalDisk
     from pyalluxio.ufs.call_times import UfsCallTimes
+    from pyalluxio.wire.auth.tls import Tls
     from pyalluxio.wire.server.call_times import CallTimes
 
 # Each under storage has some 60 lines for Prometheus; the counters of bytes cover all of them.
@@ -310,6 +313,8 @@ class MasterNumbers:
         disk: JournalDiskWatch,
         backups: Backups,
         rpc_address: Callable[[str], str],
+        problems: Callable[[], Awaitable[Sequence[Problem]]],
+        tls: Tls | None,
     ) -> None:
         """rpc_address  gives where clients reach the member of the quorum with this id"""
         self._master = master
@@ -318,10 +323,12 @@ class MasterNumbers:
         self._disk = disk
         self._backups = backups
         self._rpc_address = rpc_address
+        self._problems = problems
+        self._tls = tls
         self._spaces = StorageSpaces(self._space, master.clock.monotonic_s)
 
     def routes(self) -> list[BaseRoute]:
-        return [*metrics.routes(self.read), *health.routes(self.readiness)]
+        return [*metrics.routes(self.read, self.scrape), *health.routes(self.readiness)]
 
     def readiness(self) -> health.Readiness:
         journal = self._node.status()
@@ -396,6 +403,13 @@ class MasterNumbers:
             }
         return Numbers(gauges, counters, timers, labelled, texts)
 
+    async def scrape(self) -> Numbers:
+        """Return the same with problems and certificates, which only Prometheus gets."""
+        problems: Samples = {(problem.kind, problem.severity): 1 for problem in await self._problems()}
+        numbers = await self.read()
+        more = {"alluxio_problem": problems, **metrics.of_certificates(self._tls)}
+        return replace(numbers, labelled={**numbers.labelled, **more})
+
     def _cache_use(self) -> dict[str, Samples]:
         """Return hits and cached bytes of the folders that a visitor may see; `web/metrics.py` decides about users."""
         master = self._master
@@ -412,7 +426,7 @@ class MasterNumbers:
 
     async def text(self) -> str:
         """Return the text that Prometheus reads."""
-        return text_of(await self.read())
+        return text_of(await self.scrape())
 
     def _called(self, journal_address: str) -> str:
         host, _, port = journal_address.rpartition(":")

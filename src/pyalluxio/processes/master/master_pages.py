@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
 from starlette.routing import BaseRoute
 
 from pyalluxio.client.admin import cache_use
@@ -61,6 +62,7 @@ OF_CLIENTS = {method.name for method in methods_of(FILES_OF_CLIENTS)}
 FAILURE_SHOWN_MS = 300_000
 # This many lost files are tried to find a few that the reader may see.
 LOST_EXAMPLES_MAX = 50
+PROBLEMS_MAX_AGE_S = 30.0
 
 
 class MasterPages:
@@ -87,6 +89,8 @@ class MasterPages:
         self._places = BlockPlaces(master.block_master)
         self._contents = Contents(master.conf)
         self._history = History()
+        self._recent_problems: Sequence[Problem] = ()
+        self._problems_stamp: tuple[object, ...] = ()
         self.own_calls = OwnCalls()
         # Known once the ports are open.
         self.rpc_port = self.web_port = 0
@@ -167,18 +171,33 @@ class MasterPages:
     async def read(self) -> MasterFacts:
         """Return the current state of the master, with the reports of the other masters."""
         others = [rpc for address, rpc in self._addresses(self._status()).items() if address != self._journal_address]
-        return await self._facts(await self._others.peer_reports(others), VISITOR)
+        facts = await self._facts(await self._others.peer_reports(others), VISITOR)
+        return replace(facts, spaces=self._spaces.of(mount.mount_id for mount in facts.mounts))
 
     async def problems(self, user: str | None) -> Sequence[Problem]:
         """Return the problems that this master sees by itself, for a user or (None) for a visitor."""
         facts = await self._facts(PeerReports(), VISITOR if user is None else user)
         return problems(facts, quorum_of(facts))
 
+    async def recent_problems(self) -> Sequence[Problem]:
+        """Return the same as a superuser sees them, for metrics.
+
+        No rule walks the namespace, but some read thousands of inodes or send a few requests to a bucket. So scrapes
+        share one result for PROBLEMS_MAX_AGE_S, or until the leader changes.
+        """
+        master = self._master
+        stamp = (master.clock.monotonic_s() // PROBLEMS_MAX_AGE_S, master.is_serving, self._status().leader)
+        if stamp != self._problems_stamp:
+            self._problems_stamp = stamp
+            facts = await self._facts(PeerReports(), None)
+            self._recent_problems = problems(facts, quorum_of(facts))
+        return self._recent_problems
+
     def _addresses(self, journal: JournalStatus) -> dict[str, str]:
         return {peer.address: self._rpc_address(Peer.at(peer.address).id) for peer in journal.peers}
 
-    async def _facts(self, peer_reports: PeerReports, user: str) -> MasterFacts:
-        """Return the facts for a user: paths in them are limited to those that this user may see."""
+    async def _facts(self, peer_reports: PeerReports, user: str | None) -> MasterFacts:
+        """Return the facts with only those paths that a user may see; None is the master's own user."""
         disk = await self._disk.read()
         hiding_ids: list[int] = []
         with suppress(NotLeader):
@@ -230,7 +249,7 @@ class MasterPages:
             silent_after_ms=master.conf.duration_ms("alluxio.master.embedded.journal.election.timeout.max"),
             workers=blocks.registry.in_state(*WorkerState),
             mounts=mounts,
-            spaces=self._spaces.of(mount.mount_id for mount in mounts),
+            spaces={},  # no problem depends on them, and they cost requests
             path_count=path_count,
             block_count=len(blocks.registry.blocks),
             gauges=gauges,

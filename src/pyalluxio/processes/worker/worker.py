@@ -158,7 +158,9 @@ async def _serve(conf: Configuration) -> None:
         web_port = int(listener.getsockname()[1])
         others = OtherMasters(channel_options(conf), time.monotonic)
         on_exit.push_async_callback(others.close)
-        pages = WorkerPages(conf, partial(_master_pages, others, master_rpc_addresses(conf)), worker_host(conf))
+        pages = WorkerPages(
+            conf, partial(_master_pages, others, master_rpc_addresses(conf)), worker_host(conf), tls=tls
+        )
         pages_guard = _guard_of_pages(pages, on_exit)
         web = WebServer(worker_app.build(pages, pages_guard), listener, tls)
         # Opened first, so that it shows what a missing worker waits for.
@@ -249,7 +251,7 @@ async def _serve(conf: Configuration) -> None:
             on_exit.push_async_callback(verifier.close)
 
         async def metrics_text() -> str:
-            return text_of(worker_app.numbers_of(pages.status))
+            return text_of(worker_app.numbers_of(pages))
 
         check_superuser = superusers_of_worker(conf, groups)
         process = ProcessService(conf, metrics_text, check_superuser)

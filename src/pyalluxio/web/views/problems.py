@@ -1,8 +1,9 @@
 """Decides which problems a cluster has, and what to do about them.
 
-`info doctor`, `process status` and the overview all show this list (`client/admin/problems.py`). To add a problem,
-put what it depends on into `MasterFacts`, and yield it from one of the rules below, with a new kind. Its text appears
-on other hosts, so it names servers by their addresses. `docs/operate/watching.md` lists the kinds.
+`info doctor`, `process status`, the overview and the metric `alluxio_problem` all show this list
+(`client/admin/problems.py`). To add a problem, put what it depends on into `MasterFacts`, and yield it from one of the
+rules below, with a new kind; the alert rules then cover it. Its text appears on other hosts, so it names servers by
+their addresses. `docs/reference/rules/watching.md` lists the kinds.
 """
 
 from __future__ import annotations
