@@ -43,6 +43,7 @@ def all_parts() -> dict[str, Part]:
     paths = {name: f"tests/{name}" for name in folders} | {
         "unit-master": "tests/unit/master",
         "sim-cluster": "tests/sim/cluster",
+        "kubernetes-rare": "tests/e2e/kubernetes/rare",
         "mutants": "tests/sim/test_mutants.py",
         "mutants-cluster": "tests/sim/cluster/test_mutants.py",
     }
@@ -51,6 +52,8 @@ def all_parts() -> dict[str, Part]:
         name: Part([path, *(f"--ignore={other}" for other in paths.values() if other.startswith(f"{path}/"))])
         for name, path in paths.items()
     }
+    for name in ("kubernetes", "kubernetes-rare"):  # further processes would only wait for the one node
+        parts[name] = Part([*parts[name].words, "-n0"])
     churn = ["-rP", "tests/e2e/storage/test_churn.py"]
     for number in (1, 2, 3):
         parts[f"churn-{number}"] = Part(churn, {"PYALLUXIO_CHURN_S": "1200", "PYALLUXIO_CHURN_WITHOUT": ""})

@@ -72,7 +72,7 @@ def _given(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 @contextlib.contextmanager
-def running(tls: Files | None = None, address: tuple[str, int] = ("127.0.0.1", 0)) -> Iterator[OidcIssuer]:
+def running(tls: Files | None = None) -> Iterator[OidcIssuer]:
     """Start an issuer that has the key "first"."""
     issuer = OidcIssuer()
     issuer.add_key("first")
@@ -92,12 +92,12 @@ def running(tls: Files | None = None, address: tuple[str, int] = ("127.0.0.1", 0
         def log_message(self, *_: Any) -> None:
             """Keep the output of tests clean."""
 
-    with ThreadingHTTPServer(address, Handler) as server:
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         if tls is not None:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(tls.certificate, tls.key)
             server.socket = context.wrap_socket(server.socket, server_side=True)
-        issuer.url = f"{'https' if tls else 'http'}://{address[0]}:{server.server_port}"
+        issuer.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:
             yield issuer

@@ -1,4 +1,4 @@
-"""When a channel is replaced because its server may have moved; test_chart_pods.py moves real ones."""
+"""When a channel is replaced because its server may have moved; tests/e2e/kubernetes moves real ones."""
 
 from __future__ import annotations
 

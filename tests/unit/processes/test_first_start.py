@@ -1,4 +1,4 @@
-"""`init first-start` on real folders and ports; tests/e2e/install/test_chart_pods.py has it with running masters."""
+"""`init first-start` on real folders and ports; tests/e2e/kubernetes/test_pods.py has it with running masters."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The images of the node, assembled in seconds from a kept layer of libraries and a new one with the checkout.
 
 They have the Dockerfile's packages, folders and settings. Building the Dockerfile itself takes minutes after each
-change of the source, so only tests/e2e/kubernetes/test_image.py does that.
+change of the source, so only test_image.py does that.
 """
 
 from __future__ import annotations

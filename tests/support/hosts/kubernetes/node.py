@@ -278,8 +278,22 @@ class Node:
 
     def delete(self, *pods: str) -> None:
         """Stop pods in order, and wait until they are gone. Their successors may be there already."""
-        old = {pod: self._api(f"{_path('pods')}/{pod}", "DELETE")["metadata"]["uid"] for pod in pods}
+        deleted = filter(None, [self._api(f"{_path('pods')}/{pod}", "DELETE") for pod in pods])
+        old = {each["metadata"]["name"]: each["metadata"]["uid"] for each in deleted}
         eventually(lambda: all(self.uid(pod) != uid for pod, uid in old.items()), f"the end of {pods}")
+
+    @contextmanager
+    def cordoned(self) -> Iterator[None]:
+        """Keep new pods pending, but for those that the test schedules."""
+        self.kubectl("cordon", NAME)
+        try:
+            yield
+        finally:
+            self.kubectl("uncordon", NAME)
+
+    def schedule(self, pod: str) -> None:
+        eventually(lambda: self.uid(pod), f"the creation of {pod}")
+        self.create("bindings", {"metadata": {"name": pod}, "target": {"name": NAME}})
 
     def crash(self, pod: str) -> None:
         """Kill the containers of a pod, and wait until the kubelet has noticed. It restarts them in the same pod."""
@@ -303,7 +317,7 @@ class Node:
 
     def _kill(self, containers: set[str]) -> None:
         # In one step, by the node's own cgroups. A process may have ended meanwhile.
-        lists = " ".join(f"$(find /sys/fs/cgroup/pids -name {each})/cgroup.procs" for each in containers)
+        lists = " ".join(f"$(find /sys/fs/cgroup/pids -path '*/{each}/cgroup.procs')" for each in containers)
         self.run("sh", "-c", f"kill -KILL $(cat {lists}) || true")
 
     # What has happened

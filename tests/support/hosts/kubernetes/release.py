@@ -6,11 +6,13 @@ import functools
 import json
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from botocore.config import Config
+from botocore.session import Session
 
 from tests.peer import helm
 from tests.peer.helm import CHART, NAMESPACE, Manifest
@@ -22,7 +24,9 @@ Values = Mapping[str, Any]
 
 RELEASE = "cache"
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
-DISKS = 16
+DISKS = 24
+ONLY_CACHED = "-Dalluxio.user.file.writetype.default=MUST_CACHE"
+SAMPLE = "alluxio:x:1000"  # in /etc/passwd of every pod
 CSI = {"csi": {"enabled": True}}
 SMALL = {"master": {"count": 1}, "worker": {"count": 1}}
 PROXY = {"proxy": {"enabled": True, "count": 1, "keysSecret": "s3-keys"}}
@@ -147,6 +151,19 @@ class Release:
     def alluxio(self, words: str, at: str = "alluxio-master-0") -> str:
         return self.node.exec(at, "alluxio", *shlex.split(words))
 
+    def wait_for_voters(self, count: int) -> None:
+        """Wait until the quorum has so many members, and all are available and vote."""
+
+        def members() -> list[tuple[str, bool]]:
+            quorum = json.loads(self.alluxio("quorum info --json", at=self.leader()))
+            return [(member["state"], member["votes"]) for member in quorum["members"]]
+
+        eventually(lambda: members() == [("AVAILABLE", True)] * count, f"{count} voters")
+
+    def lose_journals(self, *masters: str) -> None:
+        """Delete the claims of masters. That takes effect when their pods end."""
+        self.node.kubectl("delete", "pvc", "--wait=false", *(f"journal-{pod}" for pod in masters))
+
     def stored(self) -> list[str]:
         """Return the keys in the bucket."""
         return self.node.call(lambda: self.s3.keys(self.bucket))
@@ -182,6 +199,21 @@ class Release:
         }
         self.node.create("pods", {"metadata": {"name": name}, "spec": helm.merged(usual, spec or {})})
         return name
+
+
+def call_s3(node: Node, pod: str, operation: str, **arguments: object) -> Any:
+    """Return the result of an S3 call to a proxy, without retries; for `get_object` the content."""
+    client = Session().create_client(
+        "s3",
+        endpoint_url=f"http://{node.status(pod)['podIP']}:39999",
+        region_name="us-east-1",
+        aws_access_key_id="alluxio",
+        aws_secret_access_key="alluxio-secret",
+        config=Config(retries={"total_max_attempts": 1}, proxies={}),
+    )
+    with closing(client):
+        result = node.call(lambda: getattr(client, operation)(**arguments))
+        return result["Body"].read() if operation == "get_object" else result
 
 
 def _add_disks(node: Node) -> None:
