@@ -130,7 +130,7 @@ class Connection:
     @property
     def is_changing(self) -> bool:
         """Whether a request is running that changes the cluster."""
-        return any(request.op in _CHANGING or _is_unlock(request) for request, _ in self._running.values())
+        return any(request.op in _CHANGING or is_unlock(request) for request, _ in self._running.values())
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -341,7 +341,7 @@ class Connection:
         is_killed = callers.is_being_killed(request.pid) if waited_s >= killed_s else False
         is_due = is_killed or (is_killed is None and waited_s >= unseen_s)
         # A task that has not started would send no reply.
-        is_due |= request.op == Op.SETLKW and not _is_unlock(request) and waited_s > 0
+        is_due |= request.op == Op.SETLKW and not is_unlock(request) and waited_s > 0
         if not (is_due and self._interrupt(request, task, may_be_repeated=not is_killed)):
             self._loop.call_later(KILLED_CHECK_S, self._end_if_killed, request_id, waited_s + KILLED_CHECK_S)
 
@@ -384,7 +384,8 @@ class Connection:
         self.started.set_result(None)
 
 
-def _is_unlock(request: Request) -> bool:
+def is_unlock(request: Request) -> bool:
+    """Return whether a request ends a lock."""
     is_whole = request.op in protocol.LOCKING and len(request.body) >= protocol.LOCK_IN.size
     return is_whole and protocol.LOCK_IN.unpack_from(request.body)[4] == fcntl.F_UNLCK
 

@@ -334,6 +334,11 @@ class Files:
             async with self._tree.gate.using(node):
                 await draft.commit()
 
+    def has_failed(self, handle_id: int) -> bool:
+        """Return whether a handle is open for writing, and the changes of its file were discarded."""
+        handle = self._handles.get(handle_id)
+        return handle is not None and handle.draft is not None and handle.draft.state.failure is not None
+
     def note_locker(self, handle_id: int) -> None:
         """Note that a handle asks for a lock. From now on, a blank draft outlives a crash of this process."""
         node, _, draft, *_ = self.handle(handle_id)

@@ -1,11 +1,14 @@
 """The locks of flock(2) and fcntl(2): first among the programs of this mount (`lock_table`), then at the leader.
 
-Rule 1: before an exclusive lock ends, its file is stored, and so are the files that were just closed.
+Rule 1: before an exclusive lock ends, its file is stored, and so are the files that were just closed. The unlock
+        fails if changes of its file were discarded, also by another program's call or by a crash.
 Rule 2: after a grant, the descriptor shows the latest version, and no status from before the last release counts,
         nor that a name was missing.
 Rule 3: a lock stays in this mount with `local_locks`, with masters without sessions, and once its file has no path.
 Rule 4: a lost lock still excludes this mount's other programs, which share the holder's draft. Until it is released,
         the leader refuses changes of its file, and what its process and that one's children store, rename or delete.
+Rule 5: a call that is refused or interrupted leaves its owner's locks as they were. So exclusive bytes become shared
+        only when all others are granted, and from then on a signal comes too late.
 
 The kernel reports no close of a descriptor that only reads. So locks also end with the handle that took them.
 """
@@ -19,7 +22,7 @@ import fcntl
 import logging
 import stat
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from functools import partial
+from functools import partial, reduce
 from time import monotonic
 from typing import NamedTuple
 
@@ -122,17 +125,19 @@ class Locks:
                 await self._unlock(claim, call.range.first, call.range.last)
             if not call.is_unlock:
                 self._files.note_locker(call.handle_id)
-                claim.wanted += [call.range] * waits
                 try:
-                    await self._lock(claim, call, waits=waits)
-                finally:
-                    if waits:
-                        claim.wanted.remove(call.range)
-                if claim.path:
-                    try:
-                        await self._expire_missing_names()
-                    except asyncio.CancelledError:  # the lock is granted, so a signal comes too late
-                        await self._expire_missing_names()
+                    if not covers(claim.ranges, (call.range,)) or not _is_downgrade(claim, call):
+                        await self._lock(claim, call, waits=waits)
+                    await self._finish_lock(claim, call)
+                except asyncio.CancelledError:
+                    if not self.is_granted(call):
+                        raise
+                    await self._finish_lock(claim, call)
+
+    def is_granted(self, call: LockCall) -> bool:
+        """Return whether an owner has at least the lock that it asks for."""
+        claim = self._table.find(self._files.handle(call.handle_id).node, call.owner, call.is_flock)
+        return claim is not None and not call.is_unlock and covers(claim.ranges, (call.range,))
 
     async def test(self, call: LockCall) -> tuple[Range, int] | None:
         """Return a lock that is in the way, and its process; that of another mount is 0."""
@@ -282,24 +287,40 @@ class Locks:
     # --- locking and unlocking --------------------------------------------------------------------------------------
 
     async def _lock(self, claim: Claim, call: LockCall, *, waits: bool) -> None:
-        while True:
-            if holders := self._table.in_the_way(claim, call.range):
-                if not (waits or all(holder.handle_id in self._closing for holder, _ in holders)):
+        """Add a range to a claim, whose exclusive bytes stay so."""
+        claim.wanted += [call.range] * waits
+        try:
+            while True:
+                if holders := self._table.in_the_way(claim, call.range):
+                    if not (waits or all(holder.handle_id in self._closing for holder, _ in holders)):
+                        raise Refused(errno.EAGAIN)
+                    if waits and self._table.would_deadlock(claim, call.range):
+                        raise Refused(errno.EDEADLK)
+                    await self._changed.wait()
+                    continue
+                async with self.links[claim].turn:
+                    if await self._try(claim, call, _grown(claim.ranges, call.range), waits=waits):
+                        return
+                if not waits:
                     raise Refused(errno.EAGAIN)
-                if waits and self._table.would_deadlock(claim, call.range):
-                    raise Refused(errno.EDEADLK)
-                await self._changed.wait()
-                continue
-            async with self.links[claim].turn:
-                if await self._try(claim, call, waits=waits):
-                    return
-            if not waits:
-                raise Refused(errno.EAGAIN)
+        finally:
+            if waits:
+                claim.wanted.remove(call.range)
 
-    async def _try(self, claim: Claim, call: LockCall, *, waits: bool) -> bool:
-        """Take a range unless another owner has it. The leader may let that wait for some seconds."""
+    async def _finish_lock(self, claim: Claim, call: LockCall) -> None:
+        """Do what is left after a grant; it waits for no other owner, and may be repeated."""
+        if _is_downgrade(claim, call) or self._has_moved(claim):
+            async with self.links[claim].turn:
+                if _is_downgrade(claim, call):
+                    await self._try(claim, call, with_range(claim.ranges, call.range), waits=False)
+                await self._follow_name(claim)
+        if claim.path:
+            await self._expire_missing_names()
+
+    async def _try(self, claim: Claim, call: LockCall, ranges: Ranges, *, waits: bool) -> bool:
+        """Hold these ranges unless another owner is in the way. The leader may let that wait for some seconds."""
         session, before = self.links[claim].session, claim.ranges
-        ranges, path = _limited(with_range(before, call.range)), claim.path if before else self._path_of(claim.node)
+        ranges, path = _limited(ranges), claim.path if before else self._path_of(claim.node)
         await self._store_before(claim, ranges)
         kept = common(before, ranges)
         try:
@@ -327,7 +348,6 @@ class Locks:
             session.reduce(_key(claim, path), kept)
             if kept != claim.ranges:
                 self._record(claim, kept, path)
-        await self._follow_name(claim)
         return True
 
     async def _unlock(
@@ -370,7 +390,7 @@ class Locks:
         """Follow rule 1 for a claim that is to keep only these ranges."""
         if claim.path and not covers(ranges, exclusive(claim.ranges)):
             await self._until_closed_are_stored()
-            if claim.node.is_dirty:
+            if claim.node.is_dirty or self._files.has_failed(claim.handle_id):
                 await asyncio.shield(quiet_task(self._files.sync(claim.node)))
 
     async def _until_closed_are_stored(self) -> None:
@@ -419,6 +439,18 @@ def name_of(handle_id: int, owner: int) -> str:
 
 def _key(claim: Claim, path: str) -> LockKey:
     return LockKey(path, claim.name, claim.is_flock)
+
+
+def _is_downgrade(claim: Claim, call: LockCall) -> bool:
+    """Return whether a call makes exclusive bytes shared."""
+    return not covers(with_range(claim.ranges, call.range), claim.ranges)
+
+
+def _grown(ranges: Ranges, added: Range) -> Ranges:
+    """Like `with_range`, but exclusive bytes stay so."""
+    return reduce(
+        with_range, exclusive(common(ranges, (added._replace(is_exclusive=True),))), with_range(ranges, added)
+    )
 
 
 def _limited(ranges: Ranges) -> Ranges:

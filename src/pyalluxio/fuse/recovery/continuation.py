@@ -5,7 +5,7 @@ Rule 2: the reply to a change is in the same record. The next process sends the 
         kernel ignores if it has it already. All other taken requests run again; for changes of names see `repeated`.
 Rule 3: a restored node is still one version of a file. Its reader opens the path again, and compares the versions.
 Rule 4: a draft continues only if the supervisor has a copy of it (`copies`). Any other file with changes that the
-        cluster lacks is lost: its node is detached, and every write, fsync and close of a writer fails.
+        cluster lacks is lost: its node is detached, and every write, fsync, unlock and close of a writer fails.
 Rule 5: a log continues. Its tail is always kept, and an append that has no reply yet has added nothing to it.
 
 A change of the records needs a new `shared_memory.FORMAT`, unless it adds a field with a default at the end.
@@ -29,13 +29,13 @@ from pyalluxio.fuse.inodes.local_users import ClusterUser, LocalUsers, acting_as
 from pyalluxio.fuse.inodes.nodes import Node
 from pyalluxio.fuse.inodes.tree import Tree
 from pyalluxio.fuse.kernel import protocol
-from pyalluxio.fuse.kernel.connection import Handler, Reply
+from pyalluxio.fuse.kernel.connection import Handler, Reply, is_unlock
 from pyalluxio.fuse.kernel.protocol import NUMBER, ROOT_ID, WORD, Op, Request
 from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.ops.files import Files, is_writing
 from pyalluxio.fuse.ops.listing import Listing, Listings
-from pyalluxio.fuse.ops.locks import Locks, SavedLock, name_of
+from pyalluxio.fuse.ops.locks import LockCall, Locks, SavedLock, name_of
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery import repeated
 from pyalluxio.fuse.rules.logs import Log
@@ -133,7 +133,8 @@ class Continuation:
 
     def handler(self, request: Request, usual: Handler) -> Handler:
         """Return what answers a request: its usual handler, unless a restart concerns it."""
-        if self._lost and request.node_id in self._lost and request.op in _NEEDING_CHANGES:
+        if self._lost and request.node_id in self._lost and self._needs_changes(request):
+            self._repeated.discard(request.id)
             return partial(self._refuse_lost, usual)
         if request.op == Op.WRITE and self._is_append(request):
             self._memory.keep_body(request)
@@ -388,6 +389,14 @@ class Continuation:
 
     async def _lock_again(self, usual: Handler, request: Request) -> bytes:
         """Repeat a lock. The last process may have saved its grant or its new version, and not done the rest."""
+        try:
+            return await self._lock_and_catch_up(usual, request)
+        except asyncio.CancelledError:
+            if not self._locks.is_granted(LockCall.of(request)):
+                raise
+            return await self._lock_and_catch_up(usual, request)
+
+    async def _lock_and_catch_up(self, usual: Handler, request: Request) -> bytes:
         await self._tree.drop_pages(request.node_id, 0)
         result, handle_id = await usual(request), _first_number(request.body)
         if any(claim.path for claim in self._locks.of_handle(handle_id)):
@@ -400,10 +409,16 @@ class Continuation:
         await self._locks.follow_names()
         return result
 
+    def _needs_changes(self, request: Request) -> bool:
+        """Return whether a request adds to the changes of its file, or stores them."""
+        return request.op in _NEEDING_CHANGES or (is_unlock(request) and not self._tree.options.local_locks)
+
     async def _refuse_lost(self, usual: Handler, request: Request) -> bytes:
         file = self._open_files.get(_first_number(request.body))
-        if request.op == Op.FLUSH and file is not None and not file.writes:
-            return await usual(request)
+        if file is not None and (request.op == Op.FLUSH or is_unlock(request)):  # their locks end all the same
+            result = await usual(request)
+            if not file.writes:
+                return result
         raise Refused(errno.EIO, _LOST)
 
     def _name_of(self, node: Node) -> str:
