@@ -1,4 +1,4 @@
-"""A host with a mount: the product's `Requests`, with models of the kernel and of the supervisor around them.
+"""A host with a mount: the product's `Connection` and `Requests`, between models of the kernel and the supervisor.
 
 As in Linux, the kernel keeps a size and the read bytes for each node, appends at that size, and repeats an open once
 after ESTALE. It keeps no names. When the mount's process is killed, the next one gets the unanswered requests.
@@ -11,21 +11,24 @@ import errno
 import fcntl
 import itertools
 import os
+import select
 import struct
-from collections import defaultdict
+from collections import defaultdict, deque
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.errors import AlluxioError
 from pyalluxio.fuse.inodes.tree import Tree
-from pyalluxio.fuse.kernel import protocol, shared_memory
-from pyalluxio.fuse.kernel.connection import SENT
+from pyalluxio.fuse.kernel import connection, protocol, shared_memory
+from pyalluxio.fuse.kernel.connection import Connection
 from pyalluxio.fuse.kernel.options import MountOptions
-from pyalluxio.fuse.kernel.protocol import NUMBER, ROOT_ID, WORD, Op, Request
-from pyalluxio.fuse.kernel.refusals import errno_of
+from pyalluxio.fuse.kernel.protocol import IN_HEADER, NUMBER, OUT_HEADER, ROOT_ID, WORD, Op
 from pyalluxio.fuse.requests import Requests
-from tests.sim.cluster.process import Process
+from tests.sim.cluster import system
+from tests.sim.cluster.process import Process, current
 from tests.sim.cluster.servers import configuration
 
 if TYPE_CHECKING:
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
 FOLDER = "/mounted"
 _ENTRY = struct.Struct("=Q40xQ")  # node id, size
 _ATTRIBUTES = struct.Struct("=24xQ")  # size
+WHOLE = (0, 2**63 - 1)
 
 
 @dataclass
@@ -44,6 +48,27 @@ class _Inode:
     def set_size(self, size: int) -> None:
         if size != self.size:
             self.size, self.pages = size, None
+
+
+def device(cluster: Cluster, mounts: Callable[[], list[Mount]]) -> list[system.Change]:
+    """Return the changes that give each mount's process its /dev/fuse."""
+
+    def own() -> Mount:
+        return next(mount for mount in mounts() if mount.name == current().name)
+
+    calls = system.StandIn(
+        os,
+        set_blocking=lambda *_: None,
+        readv=lambda _, buffers: own().read_request(*buffers),
+        writev=lambda _, parts: own().take_reply(parts),
+        _exit=lambda _: None,  # the error that is logged before fails the run
+    )
+    poll = SimpleNamespace(register=lambda *_: None, poll=lambda _: bool(own().unread))
+    return [
+        (connection, "os", calls),
+        (connection, "select", system.StandIn(select, poll=lambda: poll)),
+        (cluster.loop, "add_reader", lambda _, reader: own().watch(reader)),
+    ]
 
 
 class Mount:
@@ -58,13 +83,13 @@ class Mount:
         self._memory = shared_memory.create()
         self._copies: dict[int, int] = {}
         self._ids = itertools.count(1)
-        self._waiting: dict[int, tuple[Request, asyncio.Future[bytes]]] = {}
-        self._taken: dict[int, Request] = {}
-        self._requests: Requests | None = None
+        self.unread: deque[bytes] = deque()
+        self._waiting: dict[int, asyncio.Future[bytes]] = {}
+        self._reader: Callable[[], None] | None = None
 
     def start(self) -> None:
         """Start the first process, or the next one."""
-        self._requests, self.process = None, Process(self._cluster, self.name, self.name)
+        self._reader, self.process = None, Process(self._cluster, self.name, self.name)
         self.process.spawn(self._cluster._guard(self._continue(), self.name))
 
     def free(self) -> None:
@@ -85,11 +110,11 @@ class Mount:
         memory.secret = self._cluster.chance(f"secret of {self.name}").getrandbits(63)
         fs.context.session.continue_as(memory.secret, self.name)
         requests = Requests(tree, memory)
-        requests.cached_reads.send = lambda request_id, data: self._reply(request_id, 0, bytes(data))
-        await requests.continuation.restore(list(self._taken.values()), dict(self._copies))
-        self._requests = requests
-        for request, _ in list(self._waiting.values()):
-            self._deliver(request)
+        taken = memory.take_over()
+        last_reply = await requests.continuation.restore((each.request for each in taken), dict(self._copies))
+        served = Connection(0, requests, memory, 0)
+        requests.cached_reads.send = served.write_reply
+        served.take_over(taken, last_reply)
 
     def _keep(self, number: int, descriptor: int | None) -> bool:
         if descriptor is None:
@@ -104,35 +129,42 @@ class Mount:
             self.inodes[node_id].pages = None
         return True
 
-    async def call(self, op: Op, node_id: int, pid: int, body: bytes) -> bytes:
-        """Make a request, and return its result. Raises OSError."""
+    async def call(self, op: Op, node_id: int, pid: int, body: bytes, signal_s: float | None = None) -> bytes:
+        """Make a request, and return its result. Its caller gets a harmless signal after `signal_s`. Raises OSError."""
         await asyncio.sleep(0.0002)
-        request = Request(op, next(self._ids), node_id, os.geteuid(), os.getegid(), pid, body)
-        _, reply = self._waiting[request.id] = request, self._cluster.loop.create_future()
-        self._deliver(request)
+        request_id = self._queue(op, node_id, pid, body)
+        reply = self._waiting[request_id] = self._cluster.loop.create_future()
+        if signal_s is not None:
+            self._cluster.after(signal_s, self._interrupt, request_id)
         return await reply
 
-    def _deliver(self, request: Request) -> None:
-        if self._requests is not None and self.process.is_alive:
-            self._taken[request.id] = request
-            self.process.spawn(self._cluster._guard(self._serve(self._requests, request), self.name))
+    def _interrupt(self, request_id: int) -> None:
+        if request_id in self._waiting:
+            self._queue(Op.INTERRUPT, 0, 0, NUMBER.pack(request_id))
 
-    async def _serve(self, requests: Requests, request: Request) -> None:
-        handler, number, result = requests.handler(request), 0, b""
-        assert handler is not None
-        try:
-            result = await handler(request)
-        except (AlluxioError, OSError) as error:
-            number = errno_of(error)
-            self._cluster.trace(self.name, f"{Op(request.op).name} of thread {request.pid} fails", str(error))
-        if result is not SENT:
-            requests.save(request, number, result)
-            self._reply(request.id, number, bytes(result))
+    def _queue(self, op: Op, node_id: int, pid: int, body: bytes) -> int:
+        request_id, length = next(self._ids), IN_HEADER.size + len(body)
+        self.unread.append(IN_HEADER.pack(length, op, request_id, node_id, os.geteuid(), os.getegid(), pid) + body)
+        if self._reader is not None:
+            self.process.later(0, self._reader)
+        return request_id
 
-    def _reply(self, request_id: int, number: int, result: bytes) -> None:
-        del self._taken[request_id]
-        if not (reply := self._waiting.pop(request_id)[1]).done():
-            reply.set_exception(OSError(number, os.strerror(number))) if number else reply.set_result(result)
+    def watch(self, reader: Callable[[], None]) -> None:
+        self._reader = reader
+        for _ in self.unread:
+            self.process.later(0, reader)
+
+    def read_request(self, buffer: memoryview) -> int:
+        if not self.unread:
+            raise BlockingIOError
+        request = self.unread.popleft()
+        buffer[: len(request)] = request
+        return len(request)
+
+    def take_reply(self, parts: Sequence[bytes]) -> None:
+        (_, error, request_id), result = OUT_HEADER.unpack(parts[0]), bytes(parts[1])
+        if (reply := self._waiting.pop(request_id, None)) is not None and not reply.done():
+            reply.set_exception(OSError(-error, os.strerror(-error))) if error else reply.set_result(result)
 
     async def unlink(self, name: str, pid: int) -> None:
         await self.call(Op.LOOKUP, ROOT_ID, pid, f"{name}\0".encode())
@@ -187,8 +219,7 @@ class Descriptor:
 
     async def __aexit__(self, *_: object) -> None:
         try:
-            if self.flags & os.O_ACCMODE:
-                await self._call(Op.FLUSH, NUMBER.pack(self.handle_id) + bytes(16))
+            await self.flush(self.pid)
         finally:
             await asyncio.gather(self.release(), return_exceptions=True)
 
@@ -212,11 +243,29 @@ class Descriptor:
     async def sync(self) -> None:
         await self._call(Op.FSYNC, NUMBER.pack(self.handle_id) + bytes(8))
 
-    async def lock(self, kind: int = fcntl.F_WRLCK, *, waits: bool = True, is_flock: bool = True) -> None:
-        """Lock or unlock the whole file."""
+    async def lock(
+        self,
+        kind: int = fcntl.F_WRLCK,
+        span: tuple[int, int] = WHOLE,
+        *,
+        waits: bool = True,
+        is_flock: bool = True,
+        signal_s: float | None = None,
+    ) -> None:
+        """Lock or unlock the bytes from the first to the last of `span`."""
         owner, flags = (self.handle_id, protocol.LOCK_FLOCK) if is_flock else (self.pid, 0)
-        body = protocol.LOCK_IN.pack(self.handle_id, owner, 0, 2**63 - 1, kind, self.pid, flags)
-        await self._call(Op.SETLKW if waits else Op.SETLK, body)
+        body = protocol.LOCK_IN.pack(self.handle_id, owner, *span, kind, self.pid, flags)
+        await self.mount.call(Op.SETLKW if waits else Op.SETLK, self.node_id, self.pid, body, signal_s)
+
+    async def is_free(self, kind: int, span: tuple[int, int]) -> bool:
+        """Return what F_GETLK says."""
+        reply = await self._call(Op.GETLK, protocol.LOCK_IN.pack(self.handle_id, self.pid, *span, kind, self.pid, 0))
+        return protocol.LOCK_OUT.unpack(reply)[2] == fcntl.F_UNLCK
+
+    async def flush(self, pid: int) -> None:
+        """Close the copy that a process has of this descriptor."""
+        if self.flags & os.O_ACCMODE:
+            await self.mount.call(Op.FLUSH, self.node_id, pid, protocol.FLUSH_IN.pack(self.handle_id, pid))
 
     async def release(self) -> None:
         """Send what follows the last close, in the background."""

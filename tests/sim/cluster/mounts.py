@@ -28,7 +28,7 @@ from pyalluxio.fuse.write import appender, content, tail
 from tests.sim.checker import check
 from tests.sim.cluster import cluster as plain
 from tests.sim.cluster import faults, system
-from tests.sim.cluster.kernel import FOLDER, Descriptor, Mount
+from tests.sim.cluster.kernel import FOLDER, Descriptor, Mount, device
 from tests.sim.cluster.process import Process
 from tests.sim.cluster.rpc import SimCall
 from tests.sim.cluster.workload import Client
@@ -105,6 +105,7 @@ class MountedCluster(plain.Cluster):
     def run(self) -> None:
         try:
             with system.changed(
+                *device(self, lambda: self.mounts),
                 (logs, "DELAY_S", DELAY_S),
                 (logs, "RETRY_S", DELAY_S),
                 (holds, "contextvars", system.StandIn(contextvars, Context=contextvars.copy_context)),

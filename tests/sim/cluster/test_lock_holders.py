@@ -236,3 +236,45 @@ def test_a_lock_follows_a_rename_during_which_the_mounts_process_ends(monkeypatc
             await locked(there, "moved", waits=False)
 
     TwoMounts(script).run()
+
+
+def test_an_interrupted_wait_keeps_the_exclusive_bytes_of_its_owner() -> None:
+    """They became shared at the start of the wait, so other programs read what their holder was still changing."""
+
+    async def script(here: Mount, there: Mount) -> None:
+        await write(here, "file", b"1")
+        ours, neighbour = [await here.open("file", os.O_RDWR, pid) for pid in (HOLDER, OTHER)]
+        theirs = await there.open("file", os.O_RDWR, OTHER)
+        await ours.lock(span=(0, 0), is_flock=False)
+        await theirs.lock(span=(1, 1), is_flock=False)
+        with pytest.raises(InterruptedError):
+            await ours.lock(fcntl.F_RDLCK, (0, 1), is_flock=False, signal_s=0.1)
+        assert [await file.is_free(fcntl.F_RDLCK, (0, 0)) for file in (neighbour, theirs)] == [False, False]
+        await theirs.flush(OTHER)
+        await ours.lock(fcntl.F_RDLCK, (0, 1), is_flock=False)
+        assert [await theirs.is_free(kind, (0, 1)) for kind in (fcntl.F_RDLCK, fcntl.F_WRLCK)] == [True, False]
+
+    TwoMounts(script).run()
+
+
+@pytest.mark.parametrize("end", ["unlock", "close"])
+@pytest.mark.parametrize("cause", ["crash", "another program's close"])
+def test_the_end_of_a_lock_reports_discarded_changes(cause: str, end: str) -> None:
+    """The unlock acknowledged them, and the close of one of two descriptors kept the lock."""
+
+    async def script(here: Mount, there: Mount) -> None:
+        await write(here, "file", b"1")
+        file, other = await locked(here, "file", is_flock=False), await here.open("file", os.O_RDWR, OTHER)
+        await file.write(b"2")
+        if cause == "crash":
+            here.process.kill()
+            here.start()
+        else:
+            await write(there, "file", b"3")
+            with pytest.raises(OSError, match="Stale"):
+                await other.flush(OTHER)
+        with pytest.raises(OSError, match=r"Input/output|Stale"):
+            await (file.lock(fcntl.F_UNLCK, is_flock=False) if end == "unlock" else file.flush(HOLDER))
+        await locked(there, "file", is_flock=False, waits=False)
+
+    TwoMounts(script).run()
