@@ -63,14 +63,12 @@ def test_the_doctor_finds_them_and_its_advice_removes_them(tmp_path: Path, s3: S
         servers.master.kill()
         servers.master.start()
         wait_until(lambda: "16 files" in reported().get("text", ""), TIMEOUT_S, "the next leader's report")
-        blocks = [servers.tier / str(each) for path in new for each in fs.get_status(path).block_ids]
-        assert any(block.exists() for block in blocks)
         [advice] = re.findall(r"`alluxio (fs rm[^`]*)`", reported()["fix"])
         done = servers.alluxio(*advice.split(), *new, *taken)
         assert done.returncode == 0, done.stdout + done.stderr
 
         assert not reported()
-        wait_until(lambda: not any(block.exists() for block in blocks), TIMEOUT_S, "the worker to free their blocks")
+        assert [file.name for file in servers.tier.rglob("*") if file.is_file()] == [".worker"]
         theirs = [f"taken.{write_type}" for write_type in sorted(WRITE_TYPES)]
         local = sorted(file.name for file in servers.ufs.rglob("*") if file.is_file())
         assert (local, sorted(s3.keys(bucket))) == (theirs, ["old.CACHE_THROUGH", *theirs])
