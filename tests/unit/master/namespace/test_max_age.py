@@ -566,6 +566,35 @@ async def test_an_epoch_after_a_fail_over_waits_for_one_listing() -> None:
     assert methods(bucket) == {"HEAD": 15, "LIST": 3}
 
 
+async def test_calls_wait_only_for_the_beginning_of_a_long_listing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a tree of a million files, which is listed all the time, each call took the whole wait."""
+    monkeypatch.setattr(revalidation, "SWEEP_WAIT_S", 30)
+    bucket = MemoryBucket(files := [f"train/{number:04}" for number in range(1500)])
+    async with bucket.disk().master() as master:
+        await master.names("/train")
+        master.clock.ms += 61_000
+        answer, request, asked = asyncio.Event(), bucket._request, []
+
+        async def slowly(method: str, key: str) -> None:
+            asked.append(method)
+            if method == "LIST" and asked.count(method) == 1:
+                master.clock.ms += 30_000
+            elif method == "LIST":
+                await answer.wait()
+            await request(method, key)
+
+        monkeypatch.setattr(bucket, "_request", slowly)
+        for key in files[:15]:
+            await master.status(f"/{key}")
+        early = asyncio.ensure_future(master.status(f"/{files[-1]}"))
+        await until(lambda: master.master.metadata.revalidation.counts.ahead_pages)
+        await master.status(f"/{files[-2]}")
+        assert not early.done()
+        answer.set()
+        await early
+        assert asked.count("HEAD") == 16
+
+
 async def test_a_busy_tree_leaves_out_a_folder_with_an_interval() -> None:
     files = [f"data/{number % 10}/{number}" for number in range(400)]
     bucket = MemoryBucket([*files, "data/frozen/f"])

@@ -93,12 +93,15 @@ class Tree(Account):
 
     use_count  distinct files that were used in this round; a little too low, since they are told apart by a hash
     due_s      when to look for pages that are about to expire
+    listing_s  how long its pages have taken in this round; `last_listing_s` in the one before
     """
 
     age_s: float = 0.0
     seen: bytearray = field(default_factory=lambda: bytearray(_SEEN_BITS // 8))
     use_count: int = 0
     due_s: float = 0.0
+    listing_s: float = 0.0
+    last_listing_s: float = 0.0
     is_first_round: bool = True
 
     @property
@@ -213,6 +216,7 @@ class BusyTrees:
             self.end(tree)
             return False
         tree.began_s, tree.credit, tree.spent, tree.use_count = now_s, tree.use_count, 0.0, 0
+        tree.listing_s, tree.last_listing_s = 0.0, tree.listing_s
         tree.seen, tree.is_first_round = bytearray(_SEEN_BITS // 8), False
         return True
 

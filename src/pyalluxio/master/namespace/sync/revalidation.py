@@ -48,7 +48,8 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-SWEEP_WAIT_S = 5.0  # how long a call waits for the listing of a busy tree before it asks for its own file
+# Calls wait for the listing of a busy tree if it takes less than this in a round. A large tree is listed all the time.
+SWEEP_WAIT_S = 5.0
 # After so many lookups in a kept page, the rest is loaded at once: that is far cheaper than a commit for each.
 PAGE_USES = 50
 FOLDERS_MAX = 10_000  # whose missing names are remembered
@@ -659,7 +660,7 @@ class Revalidation:
 
     async def _list_ahead(self, account: Account, area: Area, after: str) -> str:
         """List a page and pay for it; return its last position."""
-        tally = SyncTally()
+        tally, began_s = SyncTally(), self.now_s()
         upto = (await self._compare(area, after, Wanted(), tally))[-1].upto
         request_count = 1 if self.lists_pages(area.path) else 1 + tally.directory_count
         self.counts.ahead_pages += request_count
@@ -667,6 +668,7 @@ class Revalidation:
         # Lookups that find names which no page has follow another program's writes, and a listing cannot keep up.
         is_useful = tally.new_count > 0
         if isinstance(account, Tree):
+            account.listing_s += self.now_s() - began_s
             is_useful = upto == END or known_count >= USES_PER_REQUEST
             self._charge(area.path, requests=request_count)
         account.pay(upto, known_count, tally.new_count, is_useful=is_useful, request_count=request_count)
@@ -674,7 +676,7 @@ class Revalidation:
 
     async def _wait_for_sweep(self, tree: Tree, path: str, top: str, since_s: float) -> None:
         with suppress(TimeoutError), waiting_for(Wait.STORAGE):
-            async with asyncio.timeout(SWEEP_WAIT_S):
+            async with asyncio.timeout(SWEEP_WAIT_S - max(tree.listing_s, tree.last_listing_s)):
                 while tree.path in self._sweeps and self._times.confirmed_s(path, top) <= since_s:
                     await self._sweeps[tree.path].wait()
 
