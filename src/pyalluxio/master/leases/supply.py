@@ -55,6 +55,8 @@ JOINED_WITHIN_S = 1.0  # such pages of a listing travel as one, with the time of
 # A tree may be far larger than what is read of it, so misses pay for its walk.
 PATHS_PER_MISS = 1000
 PATHS_PER_COLD_READ = 25  # of a survey
+# A survey that has worked for so long is offered again as it is: workers were idle, or have closed after a mishap.
+PROVEN_S = 30.0
 WALKS_MAX = 256
 WOKEN_MAX = 16  # holders, for a listing
 # For a worker with a full outbox. It lacks what a walk passes meanwhile until the next walk, which may be in an hour.
@@ -375,8 +377,10 @@ class Supply:
         """A survey is a walk, so each worker has the statuses of its cached files before it fetches any other."""
         while self.surveys.due:
             top, _ = self.surveys.due.popitem()
-            last = self._walks.get(top)
-            if (last is None or self._now_s() >= last.repeat_s) and (survey := await self.surveys.begin(top)):
+            last, survey = self._walks.get(top), self.surveys.valid(top)
+            if last is not None and survey is not None and self._now_s() >= survey.offered_s + PROVEN_S:
+                self._offer_tree(survey)
+            elif (last is None or self._now_s() >= last.repeat_s) and (survey := await self.surveys.begin(top)):
                 self.demand.want(top, self._now_s())
                 self._add_walk(top, _Walk([(top, "")], MISSES_MIN * PATHS_PER_MISS, survey=survey))
 
@@ -384,9 +388,12 @@ class Supply:
         if survey.has_failed or self.surveys.valid(survey.status.path.removesuffix(OPEN)) is not survey:
             walk.stack.clear()
         elif not walk.stack:
-            survey.is_complete = True
-            for worker_id in self.outboxes:
-                self.offer(worker_id, survey.status.path)
+            self._offer_tree(survey)
+
+    def _offer_tree(self, survey: Survey) -> None:
+        survey.offered_s = self._now_s()
+        for worker_id in self.outboxes:
+            self.offer(worker_id, survey.status.path)
 
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""

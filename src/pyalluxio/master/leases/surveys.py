@@ -51,8 +51,12 @@ class Survey:
 
     def __init__(self, status: Any, folder: Inode, file: Inode) -> None:
         self.status = status
-        self.is_complete = False
+        self.offered_s = math.inf  # when workers last got it
         self._folder, self._file = folder, file
+
+    @property
+    def is_complete(self) -> bool:
+        return self.offered_s < math.inf
 
     @property
     def has_failed(self) -> bool:

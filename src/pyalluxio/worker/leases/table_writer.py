@@ -90,6 +90,8 @@ class TableWriter:
         has_room = not reply.statuses or self._has_room()
         loss_count, self._serial = self._head.loss_count + (reply.serial != self._serial + 1), reply.serial
         with self._environment.begin(write=True) as tx:
+            if any(tree.leadership != reply.renewal.leadership for tree in self.open_trees.values()):
+                self._close(tx, "/")  # this leader adopts nothing in them
             for status in sorted(reply.statuses, key=_scattered):
                 if len(key := status.path.encode()) > PATH_BYTES_MAX:
                     continue
@@ -112,7 +114,7 @@ class TableWriter:
                 )
             for scope in reply.renewal.recalled:
                 self._recall(tx, scope)
-            if loss_count != self._head.loss_count or not has_room:
+            if not has_room:
                 self._close(tx, "/")  # a file without a status may be cached, and would be fetched again
             for each in reply.listings:
                 prefix = _prefix(each.folder)

@@ -68,9 +68,6 @@ async def site() -> AsyncIterator[Site]:
     async with leasing(disk := bucket.disk()) as (cluster, [holder]):
         site = Site(bucket, cluster, holder)
         await cluster.status(TOP)
-        serial = (outbox := cluster.master.leases.outboxes[holder.id]).serial
-        # The first replies to a worker close its trees.
-        await until(lambda: cluster.master.recalls.wake(outbox.holder) or outbox.serial > serial + 2)
         for _ in range(32):
             cluster.master.leases.read_cold(f"{TOP}/a")
         await until(site.is_open)
@@ -118,6 +115,37 @@ async def test_a_new_file_waits_for_a_silent_worker(site: Site, fails_over: bool
     cluster.clock.ms += 3000
     await creation
     assert not site.is_open()
+
+
+async def test_a_tree_stays_open_after_a_lost_reply_but_not_under_the_next_leader(site: Site) -> None:
+    """A busy leader loses replies, and would then get each read, too."""
+    cluster, outbox = site.cluster, site.cluster.master.leases.outboxes[site.holder.id]
+    serial = outbox.serial = outbox.serial + 1
+    await until(lambda: cluster.master.recalls.wake(outbox.holder) or outbox.serial > serial + 2)
+    assert site.is_open()
+    cluster.journal.lose()
+    cluster.journal.lead()
+    await until(lambda: not site.is_open())
+
+
+@pytest.mark.parametrize(
+    ("worked_s", "is_changed", "is_walked"), [(31, False, False), (11, False, True), (31, True, True)]
+)
+async def test_a_tree_is_opened_again_without_a_walk_if_its_survey_has_worked(
+    site: Site, worked_s: int, is_changed: bool, is_walked: bool
+) -> None:
+    """One error of the bucket would make the leader send the statuses of all cached files again."""
+    cluster, leases = site.cluster, site.cluster.master.leases
+    survey = leases.surveys.valid(TOP)
+    site.holder.renewals.give_up(site.holder.table.find(f"{TOP}/new".encode(), Identity("ann", "ann"), FETCHES).tree)
+    assert not site.is_open()
+    if is_changed:
+        await cluster.mkdir(f"{TOP}/private", mode=0o700)
+    cluster.clock.ms += 1000 * worked_s
+    for _ in range(32):
+        leases.read_cold(f"{TOP}/a")
+    await until(site.is_open)
+    assert (leases.surveys.valid(TOP) is not survey) == is_walked
 
 
 async def test_a_report_brings_no_deleted_file_back(site: Site) -> None:
