@@ -71,7 +71,7 @@ def test_main_job(built: Path, s3: S3Server, tmp_path: Path, monkeypatch: pytest
     for folder, wheel in ((servers, WHEEL), (job, CLIENT_WHEEL)):
         folder.mkdir()
         run(sys.executable, "-m", "venv", "venv", cwd=folder)
-        run("pip", "install", "--no-compile", built / wheel, cwd=folder)
+        run("pip", "install", built / wheel, cwd=folder)
     alluxio = f"{servers}/venv/bin/alluxio"
     with cache_of_a_bucket(s3, tmp_path / "home", [alluxio]) as cache:
         user = cache.user
