@@ -168,6 +168,7 @@ nav:
           - Logs: reference/rules/logs.md
           - Masters: reference/rules/masters.md
           - Workers: reference/rules/workers.md
+          - Sizing: reference/rules/sizing.md
           - Upgrade: reference/rules/upgrade.md
           - A mounted folder: reference/rules/mounted-folder.md
           - Monitoring: reference/rules/watching.md
