@@ -278,3 +278,22 @@ def test_the_end_of_a_lock_reports_discarded_changes(cause: str, end: str) -> No
         await locked(there, "file", is_flock=False, waits=False)
 
     TwoMounts(script).run()
+
+
+@pytest.mark.parametrize(("kind", "signal_s"), [(fcntl.F_RDLCK, None), (fcntl.F_WRLCK, 0.01)])
+def test_a_thread_does_not_rely_on_a_grant_that_another_one_gives_back(kind: int, signal_s: float | None) -> None:
+    """Its call succeeded, although its process had no lock and saw an old version."""
+
+    async def script(here: Mount, there: Mount) -> None:
+        await write(here, "file", b"1")
+        file = await here.open("file", os.O_RDWR, HOLDER)
+        await here.open("file", os.O_RDONLY, OTHER)  # this reader keeps the old version
+        await write(there, "file", b"2")
+        first = asyncio.ensure_future(file.lock(is_flock=False))
+        await asyncio.sleep(0.1)
+        assert not first.done()
+        for call in (file.lock(kind, is_flock=False, signal_s=signal_s), first):
+            with pytest.raises(OSError, match=r"Stale|Interrupted"):
+                await call
+
+    TwoMounts(script).run()

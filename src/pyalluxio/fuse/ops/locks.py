@@ -92,6 +92,7 @@ class _Link:
         self.opener_pid = opener_pid
         self.turn = asyncio.Lock()
         self.request_count = 0
+        self.certain: Ranges | None = None  # while the rest of the claim may still be given back
 
 
 class Locks:
@@ -126,7 +127,7 @@ class Locks:
             if not call.is_unlock:
                 self._files.note_locker(call.handle_id)
                 try:
-                    if not covers(claim.ranges, (call.range,)) or not _is_downgrade(claim, call):
+                    if not (self.is_granted(call) and _is_downgrade(claim, call)):
                         await self._lock(claim, call, waits=waits)
                     await self._finish_lock(claim, call)
                 except asyncio.CancelledError:
@@ -137,7 +138,10 @@ class Locks:
     def is_granted(self, call: LockCall) -> bool:
         """Return whether an owner has at least the lock that it asks for."""
         claim = self._table.find(self._files.handle(call.handle_id).node, call.owner, call.is_flock)
-        return claim is not None and not call.is_unlock and covers(claim.ranges, (call.range,))
+        if claim is None or call.is_unlock:
+            return False
+        certain = self.links[claim].certain
+        return covers(claim.ranges if certain is None else certain, (call.range,))
 
     async def test(self, call: LockCall) -> tuple[Range, int] | None:
         """Return a lock that is in the way, and its process; that of another mount is 0."""
@@ -322,7 +326,7 @@ class Locks:
         session, before = self.links[claim].session, claim.ranges
         ranges, path = _limited(ranges), claim.path if before else self._path_of(claim.node)
         await self._store_before(claim, ranges)
-        kept = common(before, ranges)
+        kept = self.links[claim].certain = common(before, ranges)
         try:
             try:
                 quiet_s = await session.set(_key(claim, path), ranges, waits=waits) if path else 0.0
@@ -345,6 +349,7 @@ class Locks:
                 await self._files.catch_up(call.handle_id)
             kept = ranges
         finally:
+            self.links[claim].certain = None
             session.reduce(_key(claim, path), kept)
             if kept != claim.ranges:
                 self._record(claim, kept, path)
