@@ -9,18 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from pyalluxio.client.write.block_writer import RemoteWriter, Space, WriteLimits, block_command
-from pyalluxio.errors import AlluxioError
-from pyalluxio.ids import block_id
+from pyalluxio.client.write.block_writer import RemoteWriter, Space, WriteLimits, block_command, ufs_file_command
+from pyalluxio.errors import AlluxioError, OutOfSpace
+from pyalluxio.ids import BlockId, block_id, file_id_of_block
+from pyalluxio.obs.request_id import count_for
 from pyalluxio.wire.server.engine import ServerOptions
 from pyalluxio.wire.server.http2.connection import Connection
-from pyalluxio.worker.disk import paused_writers
+from pyalluxio.worker.disk import paused_writers, waiting_writers
 from pyalluxio.worker.disk.local_blocks import new_session
+from pyalluxio.worker.store.shares import Rules
 from tests.support.waiting import until, wait_until
-from tests.support.worker.harness import WorkerUnderTest, running_worker
+from tests.support.worker.harness import MOUNT_ID, WorkerUnderTest, running_worker
 
 MB = 1 << 20
-A, B = block_id(1, 0), block_id(2, 0)
+A, B, C = (block_id(number, 0) for number in (1, 2, 3))
 DATA = memoryview(bytes(range(256)) * 4096)
 
 
@@ -41,9 +43,16 @@ async def begin(worker: WorkerUnderTest) -> RemoteWriter:
 def lose_pings(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Connection, "ping", lambda _: None)
     monkeypatch.setattr(paused_writers, "CHECK_S", 0.05)
+    monkeypatch.setattr(waiting_writers, "IDLE_S", 0.0)
 
 
-@pytest.mark.parametrize("why", ["time", "space", "drain"])
+async def reserve(worker: WorkerUnderTest, block: BlockId, length: int, user: str = "tester") -> None:
+    count_for(user)
+    worker.blocks.stored_files = lambda _: asyncio.sleep(0, ())  # the new file needs the cache
+    await worker.blocks.create(new_session(), block, length, pin=True)
+
+
+@pytest.mark.parametrize("why", ["time", "space", "space with shares", "space after a wait", "drain"])
 async def test_a_dead_writer_frees_its_space(
     worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
@@ -53,15 +62,49 @@ async def test_a_dead_writer_frees_its_space(
     assert worker.blocks.store.temporary(A) is not None
     if why == "time":
         monkeypatch.setattr(paused_writers, "now_s", lambda: time.monotonic() + paused_writers.KEPT_S)
-    elif why == "space":
-        worker.blocks.stored_files = lambda _: asyncio.sleep(0, ())  # the new file needs the cache
-        await worker.blocks.create(new_session(), B, 3 * MB, tier=0, medium="", pin=True)
+    elif why.startswith("space"):
+        if why == "space with shares":
+            worker.blocks.store.set_rules(Rules(4 * MB, 1.0, 1.0))
+        elif why == "space after a wait":
+            worker.blocks.waiting_writers.is_persisting = True
+            monkeypatch.setattr(waiting_writers, "SPARES_SILENT_S", 0.1)
+        await reserve(worker, B, 3 * MB)
     else:
         paused.is_in_service = lambda: False
     await until(lambda: worker.blocks.store.temporary(A) is None)
     with pytest.raises(AlluxioError):
         await writer.close()
     assert not worker.committed
+
+
+@pytest.mark.parametrize("why", ["room comes", "another user's limit", "it has no block"])
+async def test_a_paused_writer_is_not_dropped_in_vain(
+    worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch, why: str
+) -> None:
+    """Any writer that waited for a moment cost all paused ones their files."""
+    waiting = worker.blocks.waiting_writers
+    if why == "it has no block":
+        command = ufs_file_command(ufs_path=str(worker.ufs / "file"), mount_id=MOUNT_ID, owner="", group="", mode=0o644)
+        writer = await RemoteWriter.open(worker.channel, command, WriteLimits())
+        await writer.confirm(30)
+    else:
+        writer = await begin(worker)
+    if why == "another user's limit":
+        worker.blocks.store.set_rules(Rules(4 * MB, 1.0, 0.1))
+        await reserve(worker, B, MB // 3, "other")
+    else:
+        await worker.write_block(B, bytes(DATA), space_to_reserve=MB)
+    lose_pings(monkeypatch)
+    await until(lambda: waiting.paused._kept)
+    if why == "room comes":
+        waiting.is_persisting = True
+        monkeypatch.setattr(waiting, "_log_wait", lambda: worker.blocks.release_creation_pins([file_id_of_block(B)]))
+        await reserve(worker, C, MB)
+    else:
+        with pytest.raises(OutOfSpace):
+            await reserve(worker, C, 4 * MB if why == "it has no block" else MB // 3, "other")
+    assert waiting.paused._kept
+    await writer.close()
 
 
 async def test_only_a_client_that_writes_is_kept(worker: WorkerUnderTest, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,7 +115,7 @@ async def test_only_a_client_that_writes_is_kept(worker: WorkerUnderTest, monkey
     silence = set(paused._kept)
     with pytest.raises(AlluxioError):
         await worker.read_block(B, 0, 1)
-    await until(lambda: not silence & paused._kept)
+    await until(lambda: silence.isdisjoint(paused._kept))
     await writer.close()
     assert await worker.read_block(A, 0, MB) == DATA
     await until(lambda: not worker.channel.is_authenticated)

@@ -9,11 +9,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from pyalluxio.obs.request_id import current_request
+from pyalluxio.obs.request_id import current_request, current_user
 from pyalluxio.retry import now_s
 
 log = logging.getLogger(__name__)
@@ -27,18 +26,20 @@ class PausedWriters:
 
     def __init__(self) -> None:
         self.is_in_service: Callable[[], bool] = lambda: True
-        self._stream_counts: Counter[str] = Counter()  # by channel id; "" without authentication
-        self._kept: set[asyncio.Event] = set()  # setting one drops its client
+        # By channel id, which is "" without authentication: the user of each stream, or None if it has no block.
+        self._streams: dict[str, list[str | None]] = {}
+        self._kept: dict[asyncio.Event, Collection[str]] = {}  # setting one drops the client with these channels
 
-    def begin_stream(self) -> Callable[[], None]:
+    def begin_stream(self, *, has_block: bool = True) -> Callable[[], None]:
         """Note that the current call writes; return the function to call at its end."""
         channel_id = getattr(current_request.get(), "channel_id", None) or ""
-        self._stream_counts[channel_id] += 1
+        user = current_user() if has_block else None
+        self._streams.setdefault(channel_id, []).append(user)
 
         def end() -> None:
-            self._stream_counts[channel_id] -= 1
-            if not self._stream_counts[channel_id]:
-                del self._stream_counts[channel_id]
+            self._streams[channel_id].remove(user)
+            if not self._streams[channel_id]:
+                del self._streams[channel_id]
 
         return end
 
@@ -48,21 +49,24 @@ class PausedWriters:
         if not self._may_stay(channel_ids):
             return
         log.info("The writer at %s is silent; its streams are kept for up to %g s.", peer, KEPT_S)
-        self._kept.add(given_up)
+        self._kept[given_up] = channel_ids
         try:
             while now_s() < ends_s and not given_up.is_set() and self._may_stay(channel_ids):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(CHECK_S):
                         await given_up.wait()
         finally:
-            self._kept.discard(given_up)
+            self._kept.pop(given_up, None)
 
-    def give_up(self) -> bool:
-        """Drop all silent writers, since their space is needed; return whether there was one."""
-        kept, self._kept = self._kept, set()
-        for given_up in kept:
-            given_up.set()
-        return bool(kept)
+    def give_up(self, user: str) -> bool:
+        """Drop the silent writers that have a block of a user, or with "" of any; return whether there was one."""
+        count = len(self._kept)
+        for given_up, channel_ids in list(self._kept.items()):
+            users = {each for key in channel_ids for each in self._streams.get(key, ())} - {None}
+            if users and (not user or user in users):
+                del self._kept[given_up]
+                given_up.set()
+        return len(self._kept) < count
 
     def _may_stay(self, channel_ids: Collection[str]) -> bool:
-        return self.is_in_service() and any(each in self._stream_counts for each in channel_ids)
+        return self.is_in_service() and any(each in self._streams for each in channel_ids)

@@ -10,7 +10,8 @@ Rule 2: a writer waits while the master is persisting a file of this worker, or 
 Rule 3: no wait is longer than `WAIT_S_MAX`. If nothing was persisted in all that time, the next writers do not wait.
 Rule 4: a file that is written through does not wait, because it does not need the cache.
 Rule 5: with shares, each user has a queue, so that a writer who has reached their own limit delays no other user.
-Rule 6: clients that have fallen silent lose their unfinished blocks to a writer that waits (`paused_writers`).
+Rule 6: clients that have fallen silent lose their unfinished blocks to a writer of their queue that would be refused,
+        or has waited for `SPARES_SILENT_S`. See `paused_writers`.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ log = logging.getLogger(__name__)
 
 # Clients give up after three minutes (alluxio.user.streaming.data.write.timeout).
 WAIT_S_MAX = 120.0
+SPARES_SILENT_S = 30.0
 # Other writers count as idle if none has begun, enlarged or committed a block for this long.
 IDLE_S = 10.0
 # Each attempt asks the master which files are persisted by now.
@@ -103,9 +105,11 @@ class WaitingWriters:
                         if pause_s <= 0:
                             self._is_stuck = self._released_s < began_s
                             raise OutOfSpace(f"{error} The writer has waited for {WAIT_S_MAX:g} s.") from None
-                        if self.paused.give_up():
+                        expects_room = self._expects_room()
+                        is_patient = expects_room and time.monotonic() < began_s + SPARES_SILENT_S
+                        if not is_patient and self.paused.give_up(turn[2]):
                             self._dropped_s = time.monotonic()
-                        if not self._expects_room():
+                        elif not expects_room:
                             raise
                     self._log_wait()
                     pause_s = ATTEMPT_INTERVAL_S

@@ -76,7 +76,7 @@ class WriteStreams:
     async def opened(self, command: Any) -> AsyncIterator[Target]:
         """Give the target of a stream's first command; what it has not committed is discarded afterwards."""
         self._metrics.active_writes += 1
-        end_stream = self.paused.begin_stream()
+        end_stream = self.paused.begin_stream(has_block=command.type != pb.UFS_FILE)
         try:
             target = await self._open(command)
             try:
