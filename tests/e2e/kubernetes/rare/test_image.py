@@ -1,20 +1,18 @@
-"""The image of the Dockerfile, built with buildah on a base of Debian packages, runs the chart and the Compose file."""
+"""The image of the Dockerfile, built with buildah on a base of Debian packages, runs the chart."""
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.peer import helm
-from tests.peer.helm import Manifest
 from tests.support.hosts import image
 from tests.support.hosts.image import Image
-from tests.support.hosts.kubernetes.job import JOB, Job
-from tests.support.hosts.kubernetes.node import Node, eventually, running
-from tests.support.hosts.kubernetes.release import CSI, MARKS, SMALL, call_s3, prepared
+from tests.support.hosts.kubernetes import images
+from tests.support.hosts.kubernetes.job import Job
+from tests.support.hosts.kubernetes.node import eventually
+from tests.support.hosts.kubernetes.release import CSI, MARKS, SMALL, prepared
 
 _WHY_NOT = image.why_not_buildable()
 pytestmark = [*MARKS, pytest.mark.skipif(_WHY_NOT is not None, reason=_WHY_NOT or "")]
@@ -52,65 +50,6 @@ def test_the_chart_runs_on_the_image(built: Image, tmp_path: Path) -> None:
         Job.start(release).finish()
 
 
-@helm.needs("docker-compose")
-def test_the_services_of_the_compose_file(built: Image, tmp_path: Path) -> None:
-    """`down` and `up` give every container a new address, and must keep the files."""
-    services = helm.compose_services()
-    with running(tmp_path) as node:
-        node.import_images(built.archive)
-        for name in services:
-            names = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": {"service": name}}
-            node.create("services", {"metadata": {"name": name}, "spec": names})
-            start(node, built, name, services[name])
-        node.wait_until_ready(*services)
-        call_s3(node, "proxy", "create_bucket", Bucket="bucket")
-        call_s3(node, "proxy", "put_object", Bucket="bucket", Key="kept", Body=b"content")
-        for name in services:
-            node.sh(name, "kill 1")
-            assert node.wait_until_ended(name) == 0
-        node.delete(*services)
-
-        node.kubectl("delete", "--raw", f"/api/v1/namespaces/{helm.NAMESPACE}/events")
-        start(node, built, "master1", services["master1"])
-        eventually(lambda: "No leader" in node.events(), "the reason of the failed health check")
-        assert not node.is_ready("master1")
-        for name in services.keys() - {"master1"}:
-            start(node, built, name, services[name])
-        node.wait_until_ready(*services)
-        assert node.exec("master1", "alluxio", "fs", "cat", "/bucket/kept") == "content"
-        client = {"hostname": "job", "entrypoint": ["tini", "--"], "command": JOB, "volumes": []}
-        start(node, built, "job", services["worker1"] | client)
-        Job(node, "job").finish()
-
-
-def start(node: Node, built: Image, name: str, service: Manifest) -> None:
-    """Start a service as a pod with the settings that Docker would give it. The health check decides its readiness."""
-    shared_memory = {"medium": "Memory", "sizeLimit": service.get("shm_size", "64Mi")}
-    volumes = {"/dev/shm": {"name": "shm", "emptyDir": shared_memory}}
-    volumes |= {path: {"name": Path(path).name, "emptyDir": {"medium": "Memory"}} for path in service["tmpfs"]}
-    for volume in service["volumes"]:
-        folder = node.folder / "lib/volumes" / volume["source"]
-        if not folder.exists():
-            shutil.copytree(built.root / volume["target"][1:], folder)  # with the mode that the image has there
-        volumes[volume["target"]] = {"name": volume["source"], "hostPath": {"path": str(folder)}}
-    container = {
-        "name": name,
-        "image": f"{image.NAME}:{image.TAG}",
-        "command": service.get("entrypoint"),
-        "args": service["command"],
-        "env": [{"name": key, "value": value} for key, value in service["environment"].items()],
-        "readinessProbe": {"exec": {"command": built.health_check}, "timeoutSeconds": 8},
-        "securityContext": {
-            "allowPrivilegeEscalation": False,
-            "readOnlyRootFilesystem": service["read_only"],
-            "capabilities": {"drop": service["cap_drop"]},
-        },
-        "volumeMounts": [{"name": each["name"], "mountPath": path} for path, each in volumes.items()],
-    }
-    spec = {
-        "hostname": service["hostname"],
-        "restartPolicy": "Never",
-        "containers": [container],
-        "volumes": [*volumes.values()],
-    }
-    node.create("pods", {"metadata": {"name": name, "labels": {"service": name}}, "spec": spec})
+def test_the_image_keeps_its_health_check(built: Image) -> None:
+    """`docker compose up --wait` depends on it. test_compose.py runs it."""
+    assert built.health_check == images.health_check()

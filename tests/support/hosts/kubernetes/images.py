@@ -40,6 +40,10 @@ def declared(instruction: str) -> list[str]:
     return re.findall(rf"^{instruction} (.*)", _DOCKERFILE.rpartition("\nFROM ")[2], re.MULTILINE)
 
 
+def health_check() -> list[str]:
+    return json.loads(declared("HEALTHCHECK")[0].partition(" CMD ")[2])
+
+
 def libraries() -> Path:
     """Return a root file system with Debian and the libraries. It is made once for the same inputs."""
     requirements = ROOT / "requirements/runtime.txt"
