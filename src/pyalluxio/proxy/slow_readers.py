@@ -64,7 +64,7 @@ class PatientProtocol(asyncio.Protocol):
 
         The second number is also 0 for a moment when the event loop has yet to refill the kernel's buffer.
         """
-        with suppress(OSError, struct.error):
+        with suppress(OSError, ValueError, struct.error):  # with TLS the socket closes before `connection_lost`
             if self._socket is not None:
                 return _TCP_INFO.unpack(self._socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))
         return 0, 0
