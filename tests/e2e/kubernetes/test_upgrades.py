@@ -101,8 +101,10 @@ class TestThreeMasters:
     def test_an_uninstall_leaves_only_claims(self, release: Release) -> None:
         assert "Passed the test" in release.helm("test", "--logs")
         misspelt = {"properties": {"alluxio.master.worker.timout": "1min"}}
-        with pytest.raises(Failed, match="(?s)Warning: .*timout.*serving.processes is 999"):
+        with pytest.raises(Failed, match="serving.processes is 999"):
             release.upgrade({"master": misspelt, "worker": {"properties": {"alluxio.worker.serving.processes": 999}}})
+        # Helm prints the warnings of a passed check only if all checks pass.
+        assert re.search("Warning: .*timout", release.node.logs("alluxio-check-master-*"))
         assert release.pods("test") and release.pods("check-worker")
         release.alluxio(f"{WRITE_TO_CACHE} /last")
         release.alluxio("job submit --type persist --src /")  # as the manual says
