@@ -340,3 +340,16 @@ def test_both_kinds_agree_on_random_histories(tmp_path: Path) -> None:
             assert list(left.scan(INODES)) == list(right.scan(INODES))
             assert list(left.scan(EDGES)) == list(right.scan(EDGES))
     lmdb.close()
+
+
+def test_the_existence_of_an_inode_follows_the_changes_of_its_transaction(store: Store) -> None:
+    """The hourly check would delete the blocks of a file that was created in the same batch."""
+    tx = store.begin()
+    for inode_id in (1, 2):
+        tx.put(INODES, inode_id, inode(inode_id))
+    tx.commit()
+    tx = store.begin()
+    tx.delete(INODES, 2)
+    tx.put(INODES, 3, inode(3))
+    assert list(filter(tx.has_inode, range(-1, 5))) == [1, 3]
+    tx.abort()

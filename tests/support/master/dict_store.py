@@ -123,6 +123,9 @@ class DictTx:
             count += 1
         return count
 
+    def has_inode(self, inode_id: int) -> bool:
+        return self.get(INODES, inode_id) is not None
+
     def changed_inodes(self) -> Iterable[int]:
         return list(self._changes.get(INODES.name, ()))
 

@@ -449,6 +449,11 @@ class LmdbTx:
             known[key] = value
         return value  # type: ignore[no-any-return]
 
+    def has_inode(self, inode_id: int) -> bool:
+        if inode_id < 0 or inode_id in self._known[INODES.name]:
+            return self.get(INODES, inode_id) is not None
+        return self._transaction.get(CODECS[INODES.name].key(inode_id), None, self._databases[INODES.name]) is not None
+
     def _committed_inode(self, inode_id: int) -> Inode | None:
         """Return an inode that this transaction has not changed."""
         store = self._store

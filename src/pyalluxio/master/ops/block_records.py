@@ -50,7 +50,7 @@ def find_orphans(context: OpContext, repair: bool) -> Chunks[list[int]]:
     while True:
         chunk = [block_id for block_id, _ in islice(context.tx.scan(BLOCKS, first), CHUNK_BLOCKS)]
         for block_id in chunk:
-            if context.tx.get(INODES, file_id_of_block(block_id)) is None:
+            if not context.tx.has_inode(file_id_of_block(block_id)):
                 orphans.append(block_id)
                 if repair:
                     context.emit(DeleteBlockEntry(block_id))

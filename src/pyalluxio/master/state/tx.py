@@ -155,6 +155,9 @@ class ReadTx(Protocol):
 class Tx(ReadTx, Protocol):
     """The one open write transaction."""
 
+    def has_inode(self, inode_id: int) -> bool:
+        """Return whether an inode exists, without the cost of decoding it."""
+
     def put(self, table: Table[K, V], key: K, value: V) -> None:
         """Set the value of a key."""
 
