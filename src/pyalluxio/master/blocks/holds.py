@@ -2,8 +2,8 @@
 
 Rule 1: a hold only postpones the order to free blocks. Workers evict them like any others, so it takes no space from
         files that exist.
-Rule 2: a user can begin to hold a file only while it exists, and with the permission to read it. As with a descriptor,
-        that permission is not checked again.
+Rule 2: a user can begin to hold a file only while it exists, and with the permission to read it. In secure mode
+        that permission is checked once more, when the file is deleted.
 Rule 3: nothing is journaled. A new leader learns the holds from their renewals, and frees the files deleted before.
 """
 
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from pyalluxio.wire.holds import VALID_MS
 
-# Of pairs of a holder and a file, each of which takes about 500 bytes. Further files are not held.
+# Of pairs of a holder and a file, each of which takes about 700 bytes. Further files are not held.
 HOLDS_MAX, HOLDS_OF_USER_MAX = 200_000, 100_000
 
 
@@ -32,12 +32,15 @@ class Holds:
 
     def __init__(self) -> None:
         self._holders: OrderedDict[tuple[str, int], tuple[set[int], int]] = OrderedDict()  # with their ends, in order
-        self._files: dict[int, tuple[HeldFile, Counter[str]]] = {}  # with the number of each user's holders
+        self._files: dict[int, tuple[HeldFile, dict[str, set[int]]]] = {}  # with the ids of each user's holders
         self._counts: Counter[str] = Counter()  # by user
         self._count = 0
 
     def __contains__(self, file_id: int) -> bool:
         return file_id in self._files
+
+    def __bool__(self) -> bool:
+        return bool(self._files)
 
     def file_of(self, user: str, file_id: int) -> HeldFile | None:
         """Return a file if the user holds it."""
@@ -55,7 +58,7 @@ class Holds:
         """Set the files of a holder. `readable` returns a file if it exists and the user may read it."""
         wanted = set(file_ids)
         held, _ = self._holders.pop((user, holder_id), (set(), 0))
-        unheld = self._release(user, held - wanted)
+        unheld = self._release(user, holder_id, held - wanted)
         held &= wanted
         try:
             for file_id in wanted - held:
@@ -63,7 +66,7 @@ class Holds:
                     break
                 # The next process of a mount is a new holder, and its files may be deleted by now.
                 if (file := self.file_of(user, file_id) or readable(file_id)) is not None:
-                    self._files.setdefault(file_id, (file, Counter()))[1][user] += 1
+                    self._files.setdefault(file_id, (file, {}))[1].setdefault(user, set()).add(holder_id)
                     self._counts[user] += 1
                     self._count += 1
                     held.add(file_id)
@@ -78,14 +81,29 @@ class Holds:
             if abs(ends_ms - VALID_MS - now_ms) < VALID_MS:  # a clock that was set back ends them, too
                 break
             del self._holders[user, holder_id]
-            return self._release(user, held)
+            return self._release(user, holder_id, held)
         return None
 
-    def _release(self, user: str, file_ids: set[int]) -> list[int]:
+    def users_of(self, file_id: int) -> list[str]:
+        """Return who holds a held file."""
+        return list(self._files[file_id][1])
+
+    def withdraw(self, user: str, file_id: int) -> None:
+        """End all of a user's holds of a file. It still exists, so no block has to be freed."""
+        for holder_id in list(self._files[file_id][1][user]):
+            held, _ = self._holders[user, holder_id]
+            held.remove(file_id)
+            if not held:
+                del self._holders[user, holder_id]
+            self._release(user, holder_id, {file_id})
+
+    def _release(self, user: str, holder_id: int, file_ids: set[int]) -> list[int]:
         unheld: list[int] = []
         for file_id in file_ids:
             file, users = self._files[file_id]
-            _subtract(users, user)
+            users[user].remove(holder_id)
+            if not users[user]:
+                del users[user]
             _subtract(self._counts, user)
             if not users:
                 del self._files[file_id]

@@ -141,6 +141,7 @@ class Pipeline:
         self._locks = locks
         self._gate = gate
         self._on_commit = on_commit
+        self.on_proposal: Callable[[WriteTx], None] = lambda tx: None  # while the store has the state before it
         self.on_own_entries: Callable[[Sequence[Entry]], None] = lambda entries: None  # in the step of their commit
         self.on_other_entry: Callable[[Entry], None] = lambda entry: None  # applied from the journal
         self._on_fatal = on_fatal
@@ -451,6 +452,7 @@ class Pipeline:
         try:
             if self._gate is not None:
                 self._gate.complete(batch)
+            self.on_proposal(batch.tx)
         except StoreFailed as failure:
             self._abort(batch, NotLeader(str(failure)))
             self._store_failed(failure)

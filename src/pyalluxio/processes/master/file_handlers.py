@@ -42,11 +42,12 @@ def file_handlers(master: Master, of_workers: Callable[[str, object], list[Handl
         master.sessions,
     )
     handlers = with_paths_in_use(handlers_of(file_service.SERVICE, service), master.metadata.in_use)
+    holding = HoldService(master.file_system, master.block_master)
     if master.file_system.settings.is_secure:
+        master.file_system.pipeline.on_proposal = holding.check_deletions
         handlers = only_reachable(handlers, master.file_system)
         service.grants = GrantService(master.file_system, master.block_master.holds)
         handlers += of_own_cluster(handlers_of(grants.SERVICE, service.grants), master.cluster_id)
-    holding = HoldService(master.file_system, master.block_master)
     handlers += handlers_of(holds.SERVICE, holding)
     handlers += handlers_of(
         sessions.SERVICE, SessionService(master.file_system, master.metadata, master.sessions, holding)

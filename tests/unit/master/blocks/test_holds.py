@@ -38,6 +38,17 @@ def test_only_a_user_who_held_a_file_can_hold_it_after_its_deletion() -> None:
     assert (holds.file_of("ann", 7), holds.file_of("bob", 7)) == (existing(7), None)
 
 
+def test_a_withdrawal_ends_the_holds_of_all_mounts_of_a_user() -> None:
+    """A second mount would keep the file, and give it back to the first."""
+    holds = Holds()
+    for user, holder_id, file_ids in (("ann", 1, [7]), ("bob", 1, [7, 8]), ("bob", 2, [7])):
+        holds.replace(user, holder_id, file_ids, existing, 0)
+    holds.withdraw("bob", 7)
+    holds.replace("bob", 1, [7, 8], deleted, 0)
+    assert (holds.users_of(7), holds.users_of(8)) == (["ann"], ["bob"])
+    assert [holds.expire_one(VALID_MS) for _ in range(3)] == [[70], [80], None]
+
+
 def test_one_user_cannot_take_all_holds(monkeypatch: pytest.MonkeyPatch) -> None:
     """They would fill the master's memory."""
     monkeypatch.setattr(module, "HOLDS_MAX", 5)

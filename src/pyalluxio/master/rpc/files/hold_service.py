@@ -13,7 +13,7 @@ from pyalluxio.master.namespace.operations import FileSystemMaster
 from pyalluxio.master.ops import checks
 from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.state.acl import READ
-from pyalluxio.master.state.tx import INODES
+from pyalluxio.master.state.tx import INODES, WriteTx
 from pyalluxio.wire.auth import users
 from pyalluxio.wire.gen import hold_pb2 as pb
 from pyalluxio.wire.holds import FILES_MAX
@@ -38,6 +38,19 @@ class HoldService:
             unheld = self._blocks.holds.replace(users.text_of(user), holder_id, file_ids, readable, context.now_ms)
         if unheld:
             self._blocks.free_unheld(unheld)
+
+    def check_deletions(self, batch: WriteTx) -> None:
+        """End the holds of users who may no longer read a file that a batch deletes.
+
+        From then on a hold is all that a reader needs, so it would bring a withdrawn right back.
+        """
+        holds = self._blocks.holds
+        for file_id in batch.changed_inodes() if holds else ():
+            if file_id in holds and batch.get(INODES, file_id) is None:
+                with self._master.view() as committed:
+                    for user in holds.users_of(file_id):
+                        if _readable(self._master.read_context(committed.tx, users.from_text(user)), file_id) is None:
+                            holds.withdraw(user, file_id)
 
     def get_deleted_file(self, request: pb.GetDeletedFileRequest, call: Call) -> pb.GetDeletedFileResponse:
         file = self._blocks.holds.file_of(users.text_of(call.user), request.fileId)
