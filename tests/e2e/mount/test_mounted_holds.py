@@ -18,13 +18,14 @@ import pytest
 from pyalluxio.client import AsyncFileSystem, FileSystem
 from pyalluxio.errors import NotFound
 from pyalluxio.fuse.read.reading import START_BYTES
+from pyalluxio.wire.blocks.read_frames import OPENS
 from pyalluxio.wire.gen.hold_pb2 import GetDeletedFileRequest
 from pyalluxio.wire.holds import SERVICE
 from pyalluxio.wire.methods import method
 from tests.support.e2e import cluster as clusters
 from tests.support.e2e import mounted, secure
 from tests.support.e2e.mounted import Host, needs_fuse
-from tests.support.waiting import pace, wait_until
+from tests.support.waiting import pace, until_answered, wait_until
 
 pytestmark = [pytest.mark.e2e, needs_fuse]
 
@@ -141,3 +142,28 @@ def test_a_file_is_read_in_its_renamed_folder(site: Site) -> None:
         fs.write_bytes("/all/current/f", MODEL[::-1], recursive=True, block_size_bytes=MB, write_type="THROUGH")
         parts = threads.map(lambda offset: os.pread(old.fileno(), MB // 4, offset), range(0, len(MODEL), MB // 4))
         assert b"".join(parts) == MODEL
+
+
+def test_a_chmod_ends_the_content_that_came_with_an_open(site: Site, request: pytest.FixtureRequest) -> None:
+    """In secure mode the mount would serve a small file for as long as it is open. Otherwise it has to."""
+
+    async def until_leased() -> None:
+        async with await AsyncFileSystem.connect(properties=site.client) as fs:
+            await until_answered(lambda: fs.context.hits.look_up("/all/small", OPENS), 60, "a lease")
+
+    def is_refused() -> bool:
+        with contextlib.suppress(PermissionError):
+            assert os.pread(file.fileno(), 5, 0) == b"small"
+            return False
+        return True
+
+    site.fs.write_bytes("/all/small", b"small", write_type="MUST_CACHE")
+    path = site.host.mount(REMOTE).here / "all/small"
+    asyncio.run(until_leased())
+    assert {path.read_bytes() for _ in range(3)} == {b"small"}  # so the next open brings the content
+    with path.open("rb", buffering=0) as file:
+        site.fs.set_attribute("/all/small", mode=0o000)
+        if request.node.callspec.params["site"] == "secure":
+            wait_until(is_refused, 60, "the refusal", pause_min_s=0.5)
+        else:
+            assert not is_refused()

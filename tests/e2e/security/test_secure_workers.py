@@ -9,8 +9,10 @@ import random
 import subprocess
 import sys
 import tempfile
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -23,9 +25,11 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.official_hashes import by_hash
 from pyalluxio.client.ownership import owner
 from pyalluxio.client.read import looked_up
+from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.client.write import block_links
 from pyalluxio.client.write.block_writer import RemoteWriter, WriteLimits, ufs_file_command
 from pyalluxio.errors import NotFound, PermissionDenied, Status, Unauthenticated
+from pyalluxio.wire import holds
 from pyalluxio.wire.auth.tls import Tls
 from pyalluxio.wire.blocks.small_blocks import BLOCK_LINKS, FIRST_READS, SMALL_BLOCKS, WORKER
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
@@ -35,6 +39,7 @@ from pyalluxio.wire.gen import file_system_master_pb2 as files
 from pyalluxio.wire.gen import first_read_pb2
 from pyalluxio.wire.gen import small_block_pb2 as small
 from pyalluxio.wire.gen.common_pb2 import NONE, READ_WRITE
+from pyalluxio.wire.gen.hold_pb2 import HoldFilesRequest
 from pyalluxio.wire.links.descriptor_socket import DescriptorClient
 from pyalluxio.wire.methods import method
 from tests.peer import official
@@ -445,25 +450,90 @@ def test_another_unix_user_reads_by_descriptors_only(site: SecureCluster) -> Non
     assert json.loads(done.stdout) == [[True, 3, 7], [True, 3, 0]]
 
 
+WITHDRAWALS: dict[str, Callable[[AsyncFileSystem, str], Awaitable[None]]] = {
+    "chmod": lambda root, path: root.set_attribute(path, mode=0o000),
+    "chown": lambda root, path: root.set_attribute(path, owner="alice"),
+    "acl": lambda root, path: root.set_acl(path, "MODIFY", ["user::---"]),
+    "folder": lambda root, path: root.set_attribute(path.rpartition("/")[0], mode=0o700),
+}
+
+
+async def given_to_bob(root: AsyncFileSystem) -> str:
+    """Return the path of a new file in a new folder, to which each of the WITHDRAWALS ends his right."""
+    await root.create_directory(folder := f"/alice/{next(_numbers)}", mode=0o755)
+    await root.write_bytes(path := f"{folder}/file", SECRET, mode=0o600, write_type="MUST_CACHE")
+    await root.set_attribute(path, owner="bob")
+    return path
+
+
+async def opened_with_content(fs: AsyncFileSystem, path: str) -> AsyncFileReader:
+    """Open a file again and again, until a worker answers in place of the leader."""
+    with mock.patch.object(AsyncFileReader, "hold", autospec=True, side_effect=AsyncFileReader.hold) as hold:
+
+        async def has_come() -> bool:
+            reader = await fs.open_file(path)
+            if not hold.called:
+                await reader.close()
+            return bool(hold.called)
+
+        await until_answered(has_come, 60, "an open under a lease")
+    opened: AsyncFileReader = hold.call_args.args[0]
+    return opened
+
+
 async def test_a_chmod_reaches_an_open_file(site: SecureCluster) -> None:
-    """Neither a grant nor the worker's cache may keep a withdrawn right alive for more than a minute."""
-    async with client(site, "alice") as alice, client(site, "bob", more=REMOTE) as bob:
-        file = await written(alice, "alice", SECRET, mode=0o644)
-        readers = [
-            await bob.open_file(file.path),
-            await bob.open_file(file.path, status=await bob.get_status(file.path)),
-        ]
+    """No grant, cache of a worker or content in a reader may keep a withdrawn right alive for more than a minute."""
+    from_leader = REMOTE | {"alluxio.user.file.metadata.sync.interval": "1day"}
+    async with (
+        client(site, "root") as root,
+        client(site, "bob", more=REMOTE) as bob,
+        client(site, "bob", more=from_leader) as without_leases,
+    ):
+        paths = {kind: await given_to_bob(root) for kind in ("kept", *WITHDRAWALS)}
+        kept = await opened_with_content(bob, paths.pop("kept"))
+        readers: dict[tuple[str, str], AsyncFileReader] = {}
+        for kind, path in paths.items():
+            readers[kind, "content"] = await opened_with_content(bob, path)
+            readers[kind, "grant"] = await without_leases.open_file(path)
+            readers[kind, "status"] = await bob.open_file(path, status=await bob.get_status(path))
+            assert await readers[kind, "grant"].pread(0, 5) == SECRET[:5]
+            readers[kind, "buffer"] = await without_leases.open_file(path)
+            assert await readers[kind, "buffer"].read(5) == SECRET[:5]
+        assert {await reader.pread(0, 5) for reader in readers.values()} == {SECRET[:5]}
+        for kind, path in paths.items():
+            await WITHDRAWALS[kind](root, path)
 
-        async def refusals() -> list[bool]:
-            results = await asyncio.gather(*(reader.pread(0, 5) for reader in readers), return_exceptions=True)
-            return [isinstance(result, PermissionDenied) for result in results]
+        async def is_refused(reader: AsyncFileReader) -> bool:
+            with suppress(PermissionDenied):
+                await reader.pread(0, 5)
+                return False
+            return True
 
-        async def are_refused() -> bool:
-            return all(await refusals())
+        end_s = time.monotonic() + 60
+        for name, reader in readers.items():
+            await until_answered(partial(is_refused, reader), end_s - time.monotonic(), f"the refusal of {name}")
+            for read in (reader.read, partial(reader.readinto, bytearray(5)), partial(anext, reader.chunks())):
+                with pytest.raises(PermissionDenied):
+                    await read()
+        assert await kept.read() == SECRET
 
-        assert not any(await refusals())
-        await alice.set_attribute(file.path, mode=0o600)
-        await until_answered(are_refused, 60)
+
+@pytest.mark.parametrize("kind", WITHDRAWALS)
+async def test_a_deletion_does_not_bring_a_withdrawn_right_back(site: SecureCluster, kind: str) -> None:
+    """Whoever had the file open on a mount could read all of it again, for as long as he liked."""
+    async with client(site, "root") as root, client(site, "bob") as bob:
+        file = await root.get_status(await given_to_bob(root))
+        hold = method(holds.SERVICE, "HoldFiles"), HoldFilesRequest(holderId=1, fileIds=[file.file_id])
+        for fs in (root, bob):
+            await fs.context.master.call(*hold)
+        await WITHDRAWALS[kind](root, file.path)
+        await root.delete(file.path.rpartition("/")[0], recursive=True)
+        await bob.context.master.call(*hold)
+    request = pb.ReadRequest(block_id=file.block_ids[0], length=file.length)
+    async with worker_channel(site, "root") as allowed, worker_channel(site, "bob") as withdrawn:
+        assert (await call(allowed, SMALL_BLOCKS, "GetBlock", request)).chunk.data == SECRET
+        with pytest.raises(NotFound):
+            await call(withdrawn, SMALL_BLOCKS, "GetBlock", request)
 
 
 def test_buckets_and_a_second_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

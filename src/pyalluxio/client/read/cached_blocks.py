@@ -7,6 +7,8 @@ Rule 1: a block that no worker has as a whole may have cached pages at its owner
         miss: from then on the read-ahead has to see every read.
 Rule 2: the reply for a reader that goes on in order is longer than its read. The rest waits in the socket. So it
         needs a part of the budget of `unread.py`; without that, each read has a request of its own.
+Rule 3: in secure mode, bytes that are kept for later reads expire. Those reads then reach a worker, which refuses them
+        if the right was withdrawn.
 """
 
 from __future__ import annotations
@@ -38,6 +40,8 @@ if TYPE_CHECKING:
 # What the kernel holds of a stream, however long that is.
 SOCKET_BYTES_MAX = 6 << 20
 HOLDERS_MAX = 1024
+# For rule 3. A worker may have sent the bytes at the very end of a right, so this is short beside `grants.VALID_MS`.
+KEPT_S = 2.0
 
 
 class _Holder(NamedTuple):
@@ -49,12 +53,9 @@ class _Holder(NamedTuple):
 
 
 class CachedBlocks:
-    """The hits of one version of a file, from any thread. One thread at a time reads in order.
+    """The hits of one version of a file, from any thread. One thread at a time reads in order."""
 
-    received  bytes that have come with the open or with a small read, and their position
-    """
-
-    received: tuple[bytes | memoryview, int] = b"", 0
+    _kept: tuple[bytes | memoryview, int, float] = b"", 0, math.inf  # with their position, and when they expire
     was_overtaken = False
     used_s = 0.0
     _status: FileInfo | None = None  # for which the holders were chosen
@@ -66,13 +67,23 @@ class CachedBlocks:
         self._holders: dict[int, _Holder | None] = {}  # by the block's position
         # The link and the end of a reply between two reads, by its position. The thread that pops it owns it.
         self._resting: dict[int, tuple[ReadLink, int]] = {}
+        self._is_secure = bool(sources.status.grant)  # a later status has none
+
+    def keep(self, data: bytes | memoryview, position: int) -> None:
+        """Take bytes that have just come with the open, or with a small read."""
+        self._kept = data, position, monotonic() + KEPT_S if self._is_secure else math.inf
+
+    def kept(self) -> tuple[bytes | memoryview, int]:
+        """Return the arguments of the last `keep`; no bytes once they have expired."""
+        data, position, until_s = self._kept
+        return b"" if self._is_secure and monotonic() >= until_s else data, position
 
     async def fill(self, position: int, view: memoryview, streamed_to: int = 0) -> int:
         """Fill the start of `view`, which ends within the file; return the number of bytes, or 0 if it is no hit.
 
         streamed_to  how far a reader that goes on in order will probably get
         """
-        data, start = self.received
+        data, start = self.kept()
         if 0 <= position - start < len(data):
             piece = memoryview(data)[position - start : position - start + len(view)]
             view[: len(piece)] = piece
@@ -110,13 +121,13 @@ class CachedBlocks:
                 return await self.fill(position, view, max(end, position + 1))
             finally:
                 self.used_s = monotonic()
-        data, start = self.received
+        data, start = self.kept()
         size = min(end - position, SPAN_BYTES)
         if len(view) < size and not 0 <= position - start < len(data):  # small reads share a request
             buffer = memoryview(bytearray(size))
             if not (count := await self.fill(position, buffer)):
                 return 0
-            self.received = buffer[:count], position
+            self.keep(buffer[:count], position)
         return await self.fill(position, view[: end - position])
 
     def end_stream(self) -> None:
@@ -129,7 +140,7 @@ class CachedBlocks:
     give_way = end_stream
 
     def close(self) -> None:
-        self.received, self._holders = (b"", 0), {}
+        self._kept, self._holders = (b"", 0, math.inf), {}
         self.end_stream()
 
     async def _choose(self, block: BlockInfo) -> _Holder | None:

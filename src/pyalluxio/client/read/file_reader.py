@@ -248,10 +248,17 @@ class AsyncFileReader:
 
     def hold(self, content: bytes) -> None:
         """Take all of the file, which has come with its status."""
-        self._held_content, self._cached.received = content, (content, 0)
+        self._held_content = content
+        self._cached.keep(content, 0)
+
+    def _content(self) -> bytes | None:
+        """Return the argument of `hold`, until it has expired."""
+        if self._held_content and self._cached.kept()[0] is not self._held_content:
+            self._held_content = None
+        return self._held_content
 
     def _held(self, offset: int, count: int) -> bytes | None:
-        if (content := self._held_content) is None:
+        if (content := self._content()) is None:
             return None
         self._has_begun = True
         return content[offset : offset + min(count, len(content))]
@@ -310,7 +317,7 @@ class AsyncFileReader:
 
     def can_open_at(self, offset: int) -> bool:
         """Return whether the block that holds a byte is not open yet, and probably has a file on this host."""
-        return self._held_content is None and self._sources.can_open_at(offset)
+        return self._content() is None and self._sources.can_open_at(offset)
 
     async def open_at(self, offset: int) -> None:
         """Try to open the file of the block that holds a byte, for `pread_now` and `bytes_now`."""
@@ -378,7 +385,7 @@ class AsyncFileReader:
         position = 0 if self._from_end is None else replaced.now.length + self._from_end
         with self._version_lock:
             # While the master was asked, another read of the old version may have begun.
-            if position < 0 or self._has_begun or self._reads > 1 or self._is_closed or self._held_content:
+            if position < 0 or self._has_begun or self._reads > 1 or self._is_closed or self._content():
                 raise replaced
             if self._caller_knows_length and replaced.now.length != self.version.length:
                 self._outdated = replaced
@@ -442,8 +449,8 @@ class AsyncFileReader:
 
     async def _pread(self, offset: int, count: int, is_part: bool = False) -> bytes:
         count = max(0, min(count, self._sources.status.length - offset))
-        if self._held_content is not None:
-            return self._held_content[offset : offset + count]
+        if self._held_content is not None and (held := self._content()) is not None:
+            return held[offset : offset + count]
         is_inline = self._sources.files.by_offset and (is_part or count <= INLINE_BYTES_MAX)
         if is_inline and (data := self.bytes_now(offset, count)):
             return data

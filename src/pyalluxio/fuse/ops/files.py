@@ -224,7 +224,7 @@ class Files:
     def content_at(self, handle_id: int, offset: int, count: int) -> memoryview | None:
         """Return what `read` would, if the file's content has come with its open; else None."""
         handle = self._handles.get(handle_id)
-        if handle is None or not handle.reading.content:
+        if handle is None or not handle.reading.has_valid_content:
             return None
         node, reading = handle.node, handle.reading
         if node in self._drafts or node.attributes.file_id != reading.opened_file_id:

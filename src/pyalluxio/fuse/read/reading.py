@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
+from time import monotonic
 
 from pyalluxio.client.file_info import FileInfo
 from pyalluxio.client.hits import Hit
 from pyalluxio.client.quiet_task import quiet_task
-from pyalluxio.client.read.cached_blocks import CachedBlocks
+from pyalluxio.client.read.cached_blocks import KEPT_S, CachedBlocks
 from pyalluxio.client.read.file_reader import AsyncFileReader
 from pyalluxio.errors import (
     AlluxioError,
@@ -73,6 +74,7 @@ class Reading:
         self._lock = asyncio.Lock()  # of opening and of the stream; it keeps the order of the requests
         self.opened_file_id = node.attributes.file_id
         self.content = (opened.data or b"") if isinstance(opened, Hit) else b""
+        self._opened_s = monotonic()
         if isinstance(opened, AsyncFileReader):
             self._adopt(opened)
         else:
@@ -84,6 +86,13 @@ class Reading:
         if self._file is not None:
             return self._file.version
         return self._permit.status if isinstance(self._permit, Hit) else self._permit
+
+    @property
+    def has_valid_content(self) -> bool:
+        """Whether reads may take `content`. In secure mode it expires, like the bytes that a reader keeps."""
+        if not (self.content and isinstance(self._permit, Hit)):
+            return False
+        return monotonic() - self._opened_s < KEPT_S or not self._permit.message.grant
 
     @property
     def is_unused(self) -> bool:
