@@ -169,8 +169,8 @@ class FullCache(Site):
         """Read files, and yield the cost of one."""
         cell, before = partial(Cell, f"{step}, {self.title}", table=table), self.leader_calls()
         self.bucket.counts()
-        cpu_s = self.cost(partial(self.read, paths)).cpu_s
-        for role, spent_s in (*cpu_s.items(), ("sum", cpu_s.total())):
+        cost = self.cost(partial(self.read, paths))
+        for role, spent_s in (*cost.cpu_s.items(), ("sum", cost.cpu_s.total()), ("elapsed", cost.wall_s)):
             yield cell(role, 1e6 * spent_s / len(paths), "{:,.0f} us")
         yield cell("calls to the leader", (self.leader_calls() - before) / len(paths), "{:.3f}")
         yield cell("requests to the bucket", self.bucket.counts()["requests"] / len(paths), "{:.3f}")
@@ -253,6 +253,6 @@ def many_files(site: Site, way: Way, load: str) -> Iterator[Cell]:
     caches = site.once(way.start)
     for cache in caches:
         yield from cache.restart(load)
-        if load == "immutable":
-            yield from cache.lease(load)
+        yield from cache.reads(cache.sample(), "a hit before the files are leased", load)
+        yield from cache.lease(load)
     yield from hits(caches, load)

@@ -248,6 +248,7 @@ class Master:
         self.cache_use.shares_of = self.shares.report_for_visitor
         self.pinned_files.has_shares = lambda: self.shares.is_on
         self.calls = LeaderCalls(self.file_system.check_serving, self.pipeline.confirmation, clock.monotonic_s)
+        self.file_system.spare_time.had_calls = self.calls.had_calls
         options = ChannelOptions(user=user, tls=Tls.of(conf))
         self._look_ups = LookUpCalls(
             lambda: self.block_master.registry.in_state(WorkerState.LIVE),

@@ -104,6 +104,10 @@ class _Walk(Struct):
     repeat_s: float = 0.0
     survey: Survey | None = None
 
+    @property
+    def is_due(self) -> bool:
+        return bool(self.stack) and self.credit > 0
+
 
 class Supply:
     """`reset` it at each change of leadership, and `run` it while this master serves."""
@@ -118,7 +122,7 @@ class Supply:
         self._recalls = recalls
         self._now_s = master.clock.monotonic_s
         self._loading: list[str] = []
-        self._is_collecting = self._are_changes_due = self._has_dropped = False
+        self._is_collecting = self._are_changes_due = self._has_dropped = self._are_walks_paused = False
         self.reset()
 
     def reset(self) -> None:
@@ -155,7 +159,7 @@ class Supply:
 
     def taken(self) -> None:
         """Note that an outbox has room again."""
-        if any(walk.stack and walk.credit > 0 for walk in self._walks.values()):
+        if any(walk.is_due for walk in self._walks.values()):
             self.resume()
 
     # --- what others report ----------------------------------------------------------------------------------------
@@ -319,8 +323,8 @@ class Supply:
                     is_fetched = is_read and inode.persistence_state == PERSISTED and not inode.is_directory
                     if is_held or (is_fetched and (have_blocks_moved or is_leasable(context, path, inode))):
                         self._offer_to_owner(path, with_folders=is_loaded or ledger.surveyed.isdisjoint(chain))
-            # When a worker stops, all its blocks move at once. Calls keep half of the time.
-            await asyncio.sleep(self._now_s() - began_s if changed else 0)
+            # When a worker stops, all its blocks move at once.
+            await asyncio.sleep(min(COLLECT_S, self._master.spare_time.spend(began_s)) if changed else 0)
 
     def _offer_to_owner(self, path: str, *, with_folders: bool = True) -> None:
         is_wanted = len(path) <= PATH_BYTES_MAX and self.demand.tree_of(path) is not None
@@ -398,20 +402,32 @@ class Supply:
     async def _walk(self) -> None:
         """Continue each walk for some steps, unless a worker that is taking its statuses has enough of them."""
         holders, heard_s = self._recalls.ledger.holders, self._now_s() - WALK_PATIENCE_S
-        for walk in [walk for walk in self._walks.values() if walk.stack and walk.credit > 0]:
+        for top, walk in [each for each in self._walks.items() if each[1].is_due]:
             full = (box.holder for box in self.outboxes.values() if len(box.paths) >= QUEUED_MAX // 2)
-            if any(holder in holders and holders[holder].heard_s > heard_s for holder in full):
+            if self._are_walks_paused or any(one in holders and holders[one].heard_s > heard_s for one in full):
                 return
+            if top in self._walks:
+                self._walks.move_to_end(top)  # the others come first after a pause
+            pause_s = 0.0
             for _ in range(min(4 * len(self.outboxes), QUEUED_MAX // 2 // STEP_PATHS)):
+                began_s = self._now_s()
                 with self._master.view() as context:
                     end = max(0, walk.credit - STEP_PATHS)
                     while walk.stack and walk.credit > end:
                         self._step(context, walk, walk.credit - end)
+                pause_s = self._master.spare_time.spend(began_s)
                 self.resume()
                 await asyncio.sleep(0)
             walk.repeat_s = self._now_s() + walk.offered_count * PAUSE_PER_PATH_S
             if walk.survey is not None:
                 self._follow_survey(walk, walk.survey)
+            if pause_s:  # only the walks: misses and changes go on
+                self._are_walks_paused = True
+                asyncio.get_running_loop().call_later(pause_s, self._end_pause)
+
+    def _end_pause(self) -> None:
+        self._are_walks_paused = False
+        self.resume()
 
     def _step(self, context: ReadContext, walk: _Walk, count: int) -> None:
         """Visit up to `count` paths of the walk's deepest folder, and stop at a subfolder."""

@@ -69,6 +69,7 @@ from pyalluxio.master.ops.intents import Intent
 from pyalluxio.master.ops.mount import IN_READ_ONLY, SUPERUSER_REQUIRED, USER_BUCKETS
 from pyalluxio.master.ops.rename import RenameRequest
 from pyalluxio.master.ops.ufs_steps import MakeDirectory, StalePlan, UfsResults, UfsStep
+from pyalluxio.master.spare_time import SpareTime
 from pyalluxio.master.state import operation_ids
 from pyalluxio.master.state.ids import ChooseContainer, IdAllocator
 from pyalluxio.master.state.intents import NUMBER_BITS
@@ -139,6 +140,7 @@ class FileSystemMaster:
         self.access_times = AccessTimes.of(conf)
         self.published = PublishedFiles(self._published_of)
         self.append_turns = AppendTurns()
+        self.spare_time = SpareTime(clock.monotonic_s)
         self.reserved = ReservedFiles(clock)
         self.dropped: Callable[[str], object] = str  # gets the paths that are deleted here and stay in the storage
         self.recall: Callable[[str], Awaitable[None]] = _no_recall  # returns when no worker answers for a tree

@@ -63,10 +63,16 @@ class LeaderCalls:
         """check   raises NotLeader while this master does not serve clients"""
         self._check = check
         self._confirmation = confirmation
+        self._has_arrivals = False
         self.under_way = CallsUnderWay(monotonic_s)
 
     def __len__(self) -> int:
         return len(self.under_way.by_task)
+
+    def had_calls(self) -> bool:
+        """Return whether a call is under way, or has arrived since the last question."""
+        had_arrivals, self._has_arrivals = self._has_arrivals, False
+        return had_arrivals or bool(self.under_way.by_task)
 
     def end(self, reason: NotLeader, spared: Collection[asyncio.Task[Any]] = ()) -> None:
         """End every call in progress with `reason`, except for the `spared` tasks."""
@@ -91,6 +97,7 @@ class LeaderCalls:
 
         def answer(request: Any, call: Call) -> Any:
             check()
+            self._has_arrivals = True
             try:
                 response = function(request, call)
             except AlluxioError as error:
@@ -138,6 +145,7 @@ class LeaderCalls:
     ) -> Callable[[Any, Call], AsyncIterator[Any]]:
         async def answer(request: Any, call: Call) -> AsyncIterator[Any]:
             self._check()
+            self._has_arrivals = True
             task = self.under_way.enter(method, request, call)
             responses = function(request, call)
             try:

@@ -254,6 +254,21 @@ async def test_large_recall_hides_what_is_not_deleted_yet(monkeypatch: pytest.Mo
         await holder.read(paths)
 
 
+@pytest.mark.parametrize("pause_s", [0.01, 3600])
+async def test_a_long_walk_pauses_for_calls(monkeypatch: pytest.MonkeyPatch, pause_s: float) -> None:
+    monkeypatch.setattr(supply, "STEP_PATHS", 5)
+    async with leasing(Disk()) as (cluster, [holder]):
+        monkeypatch.setattr(cluster.master.file_system.spare_time, "spend", lambda began_s: pause_s)
+        paths, counts = await cached(cluster, holder, 60), cluster.master.recalls.counts
+        await holder.read(paths[:4])
+        await until(lambda: counts.statuses > 10)
+        await holder.read(paths[-1:])  # what is asked for does not wait
+        if pause_s < 1:
+            await until(lambda: counts.statuses >= len(paths))
+        else:
+            assert not holder.find(paths[30])
+
+
 async def test_permissions_groups_and_limits_hold(monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker would serve what the leader refuses."""
     async with leasing(Disk()) as (cluster, [holder]):

@@ -595,6 +595,34 @@ async def test_calls_wait_only_for_the_beginning_of_a_long_listing(monkeypatch: 
         assert asked.count("HEAD") == 16
 
 
+async def test_a_tree_whose_listing_cannot_keep_up_is_listed_only_in_its_busy_parts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Three million files were listed all the time, although nine pages in ten had always expired."""
+    files = [f"train/{number // 20:03}/{number:04}" for number in range(4000)]
+    bucket, paths = MemoryBucket(files), [f"/{key}" for key in files]
+    async with bucket.disk().master() as master:
+        await master.names("/train", recursive=True)
+        master.clock.ms += 61_000
+        request = bucket._request
+
+        async def slowly(method: str, key: str) -> None:
+            master.clock.ms += 30_000 * ((method, key) == ("LIST", "train/"))
+            await request(method, key)
+
+        async def listed_for(used: list[str]) -> list[str]:
+            bucket.taken()
+            for path in used:
+                await use(master, [path], 0)
+            return [each for each in bucket.taken() if each.startswith("LIST")]
+
+        monkeypatch.setattr(bucket, "_request", slowly)
+        assert await listed_for(paths[::10]) == ["LIST train/"] * 2
+        assert await listed_for(paths[-20:]) == ["LIST train/199/"]
+        master.clock.ms += 600_000
+        assert await listed_for(paths[::100]) == ["LIST train/"] * 2, "the storage may be faster now"
+
+
 async def test_a_busy_tree_leaves_out_a_folder_with_an_interval() -> None:
     files = [f"data/{number % 10}/{number}" for number in range(400)]
     bucket = MemoryBucket([*files, "data/frozen/f"])

@@ -14,12 +14,17 @@ Two kinds of directories have an account:
   in such a round, and the tree ends with a round that has not earned USES_PER_REQUEST times its cost. If that is its
   first, it takes twice as many files to make it busy again during MEMORY_S.
 
+A tree is too large if its listing takes longer than a round, so that the first pages expire before the last arrive. It
+would fill the leader and still leave most files to single checks. So it ends for MEMORY_S, and only its busy parts are
+listed.
+
 For example, 100 new names in a folder cost 4 lookups and a page, and 2,000 out of a million cost 4 pages. An epoch over
 100,000 known files costs 100 pages in each round.
 """
 
 from __future__ import annotations
 
+import sys
 from collections import OrderedDict
 from collections.abc import Callable
 from zlib import crc32
@@ -43,6 +48,7 @@ USES_PER_REQUEST = 2
 EXPIRING_SHARE = 0.75
 ROUND_SHARE = 0.85
 MEMORY_S = 600.0
+PASS_S = 30.0  # that a listing may take under any age
 TREES_MAX = 256
 PATHS_MAX = 20_000
 _LOOK_SHARE = 0.02
@@ -94,6 +100,7 @@ class Tree(Account):
     use_count  distinct files that were used in this round; a little too low, since they are told apart by a hash
     due_s      when to look for pages that are about to expire
     listing_s  how long its pages have taken in this round; `last_listing_s` in the one before
+    pass_s     the same since the listing last reached its end
     """
 
     age_s: float = 0.0
@@ -102,6 +109,7 @@ class Tree(Account):
     due_s: float = 0.0
     listing_s: float = 0.0
     last_listing_s: float = 0.0
+    pass_s: float = 0.0
     is_first_round: bool = True
 
     @property
@@ -114,7 +122,7 @@ class Tree(Account):
     def completed(self, now_s: float) -> None:
         """Note the end of a pass. In a tree with gaps, the next one begins at a file that needs it."""
         self.after, self.lowest = None if self.has_gaps else "", END
-        self.due_s = now_s + self.age_s * _LOOK_SHARE
+        self.due_s, self.pass_s = now_s + self.age_s * _LOOK_SHARE, 0.0
 
     def count(self, path: str) -> None:
         """Count the use of a file."""
@@ -208,10 +216,7 @@ class BusyTrees:
         """Begin the next round of a tree and return True, or end the tree."""
         has_paid = tree.use_count >= USES_PER_REQUEST * max(tree.spent, tree.price, FIRST_CREDIT)
         if not has_paid and tree.is_first_round:
-            self._bars[tree.path] = _Demand(tree.began_s + MEMORY_S, 2 * (FILES_MIN + tree.use_count))
-            self._bars.move_to_end(tree.path)
-            if len(self._bars) > PATHS_MAX:
-                self._bars.popitem(last=False)
+            self._bar(tree.path, _Demand(tree.began_s + MEMORY_S, 2 * (FILES_MIN + tree.use_count)))
         if not has_paid or tree.is_idle(now_s):
             self.end(tree)
             return False
@@ -219,6 +224,20 @@ class BusyTrees:
         tree.listing_s, tree.last_listing_s = 0.0, tree.listing_s
         tree.seen, tree.is_first_round = bytearray(_SEEN_BITS // 8), False
         return True
+
+    def listed(self, tree: Tree, took_s: float, now_s: float) -> None:
+        """Count the time of a tree's page, and end the tree if it is too large."""
+        tree.listing_s += took_s
+        tree.pass_s += took_s
+        if tree.pass_s > max(tree.round_s, PASS_S):
+            self._bar(tree.path, _Demand(now_s + MEMORY_S, sys.maxsize))
+            self.end(tree)
+
+    def _bar(self, path: str, bar: _Demand) -> None:
+        self._bars[path] = bar
+        self._bars.move_to_end(path)
+        if len(self._bars) > PATHS_MAX:
+            self._bars.popitem(last=False)
 
     def end(self, tree: Tree) -> None:
         """Remove a tree, unless another has taken its place."""

@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-# Calls wait for the listing of a busy tree if it takes less than this in a round. A large tree is listed all the time.
+# Calls wait for the listing of a busy tree if it takes less than this in a round. The rest uses spare time.
 SWEEP_WAIT_S = 5.0
 # After so many lookups in a kept page, the rest is loaded at once: that is far cheaper than a commit for each.
 PAGE_USES = 50
@@ -661,17 +661,23 @@ class Revalidation:
     async def _list_ahead(self, account: Account, area: Area, after: str) -> str:
         """List a page and pay for it; return its last position."""
         tally, began_s = SyncTally(), self.now_s()
-        upto = (await self._compare(area, after, Wanted(), tally))[-1].upto
+        spans = await self._compare(area, after, Wanted(), tally)
+        upto, pause_s = spans[-1].upto, 0.0
         request_count = 1 if self.lists_pages(area.path) else 1 + tally.directory_count
         self.counts.ahead_pages += request_count
         known_count = tally.file_count + tally.directory_count - tally.new_count - tally.relisted_count
         # Lookups that find names which no page has follow another program's writes, and a listing cannot keep up.
         is_useful = tally.new_count > 0
         if isinstance(account, Tree):
-            account.listing_s += self.now_s() - began_s
+            if max(account.listing_s, account.last_listing_s) > SWEEP_WAIT_S:
+                waited_s = sum(span.waited_s for span in spans)  # calls have that time, too
+                pause_s = max(0.0, self._master.spare_time.spend(began_s + waited_s) - waited_s)
+            self.busy.listed(account, self.now_s() - began_s + pause_s, self.now_s())
             is_useful = upto == END or known_count >= USES_PER_REQUEST
             self._charge(area.path, requests=request_count)
         account.pay(upto, known_count, tally.new_count, is_useful=is_useful, request_count=request_count)
+        if pause_s:
+            await asyncio.sleep(pause_s)
         return upto
 
     async def _wait_for_sweep(self, tree: Tree, path: str, top: str, since_s: float) -> None:

@@ -239,7 +239,7 @@ class LeaseService:
     async def _take_statuses(self, reply: Any, worker_id: int, outbox: Outbox, state: Holder, arrived_s: float) -> None:
         queued, size_bytes = list(islice(outbox.paths, STATUSES_MAX))[::-1], 0
         while queued and size_bytes < REPLY_BYTES and not state.recalls:  # a writer waits for those
-            end_bytes = size_bytes + STEP_BYTES
+            end_bytes, began_s = size_bytes + STEP_BYTES, self._now_s()
             with self._master.view() as context:
                 while queued and size_bytes < end_bytes:
                     outbox.paths.pop(path := queued.pop(), None)
@@ -248,6 +248,7 @@ class LeaseService:
                         self._fill(status, context, worker_id, outbox.holder, arrived_s)
                     reply.statuses.append(status)
                     size_bytes += max(256, status.ByteSize())
+            self._master.spare_time.spend(began_s)  # a renewal must not be late, so the walks pause for it
             await asyncio.sleep(0)
         self._supply.taken()
 
