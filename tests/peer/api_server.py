@@ -11,14 +11,14 @@ from typing import Any
 from urllib.parse import urlsplit
 
 _KINDS = {
-    "v1": ("Secret", "ConfigMap", "Service", "Pod", "ServiceAccount"),
+    "v1": ("Secret", "ConfigMap", "Service", "Pod", "ServiceAccount", "PersistentVolume"),
     "apps/v1": ("StatefulSet", "Deployment", "DaemonSet"),
     "batch/v1": ("Job",),
     "policy/v1": ("PodDisruptionBudget",),
     "storage.k8s.io/v1": ("StorageClass", "CSIDriver"),
     "rbac.authorization.k8s.io/v1": ("ClusterRole", "ClusterRoleBinding"),
 }
-_OF_THE_CLUSTER = (*_KINDS["storage.k8s.io/v1"], *_KINDS["rbac.authorization.k8s.io/v1"])
+_OF_THE_CLUSTER = ("PersistentVolume", *_KINDS["storage.k8s.io/v1"], *_KINDS["rbac.authorization.k8s.io/v1"])
 
 
 def _group_path(version: str) -> str:

@@ -47,7 +47,7 @@ def test_pods_are_consistent_and_unprivileged(everything: dict[str, Manifest]) -
     """Namespaces with the `restricted` security standard reject other pods, and all reject a mount without a volume."""
     claims = {"journal", "tier1-0", "tier1-1"}
     specs = list(pod_specs(everything))
-    assert len(specs) == 6
+    assert len(specs) == 7
     for spec in specs:
         assert spec["securityContext"]["runAsNonRoot"] and spec["securityContext"]["runAsUser"] == 1_000_680_000
         assert spec["enableServiceLinks"] is False

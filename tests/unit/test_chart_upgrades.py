@@ -59,8 +59,9 @@ def test_the_hooks_match_the_schemas_of_kubernetes(upgraded: dict[str, Manifest]
 
 @pytest.mark.parametrize("role", [*OWNERS, "csi-mounter"])
 def test_a_pod_copies_its_configuration_only_once(installed: dict[str, Manifest], role: str, tmp_path: Path) -> None:
-    """Init containers run again after a node's reboot, when the Secret may have a wrong property."""
+    """Init containers may run again when the Secret has a wrong property. Its credentials must not reach a disk."""
     pod = pod_of(installed[f"{OWNERS.get(role, 'DaemonSet')}/alluxio-{role}"])
+    assert {"name": "kept", "emptyDir": {"medium": "Memory"}} in pod["volumes"]
     command = [word.replace("/etc/", f"{tmp_path}/") for word in pod["initContainers"][-1]["command"]]
     (folder,) = (each["value"] for each in pod["containers"][0]["env"] if each["name"] == "ALLUXIO_CONF_DIR")
     latest, kept = tmp_path / "alluxio", tmp_path / Path(folder).name
@@ -103,28 +104,55 @@ def test_another_name_does_not_replace_the_cluster(installed: dict[str, Manifest
         helm.render({**VALUES, "fullnameOverride": "other"}, installed)
 
 
+def test_only_the_start_of_secure_mode_closes_the_folders_of_claims(installed: dict[str, Manifest]) -> None:
+    """They have the mode 777. Static volumes and those of other drivers keep their permissions."""
+    driver, existing = VALUES["csi"]["driverName"], dict(installed)
+    for name, creator in (("claimed", driver), ("foreign", "other"), ("static", None)):
+        about = {"name": name} | ({"annotations": {"pv.kubernetes.io/provisioned-by": creator}} if creator else {})
+        spec = {"csi": {"driver": creator or driver, "volumeHandle": f"/{name}"}}
+        existing[name] = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": about, "spec": spec}
+    secure = helm.render(SECURE_CSI, existing)
+    assert pod_of(secure["Job/alluxio-close-volumes"])["containers"][0]["args"] == ["/claimed"]
+    for values in (SECURE_CSI, VALUES):
+        assert "Job/alluxio-close-volumes" not in helm.render(values, existing | secure)
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_an_uninstall_stops_unless_all_files_are_persisted(installed: dict[str, Manifest], code: int) -> None:
+    job = installed["Job/alluxio-uninstall"]
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete"
+    (script,) = pod_of(job)["containers"][0]["args"]
+    status, output = subprocess.getstatusoutput(f'alluxio() {{ echo "$@"; return {code}; }}; {script}')
+    assert status == code and "--type persist --src /" in output and ("--no-hooks" in output) == bool(code)
+
+
+DELETED = dict.fromkeys(("masters.", "workers."), socket.EAI_NONAME)
+
+
 @pytest.mark.parametrize(
     ("errors", "is_drained"),
     [
-        pytest.param({"masters.": socket.EAI_NONAME, "workers.": socket.EAI_NONAME}, False, id="uninstalled"),
-        pytest.param({"masters.": socket.EAI_NONAME}, True, id="the only master is being replaced"),
-        pytest.param({"masters.": socket.EAI_AGAIN, "workers.": socket.EAI_AGAIN}, True, id="no name server"),
+        pytest.param([DELETED], False, id="uninstalled"),
+        pytest.param([{"masters.": socket.EAI_NONAME}], True, id="the only master is being replaced"),
+        pytest.param([dict.fromkeys(DELETED, socket.EAI_AGAIN)], True, id="no name server"),
+        pytest.param([{**DELETED, "kubernetes.": socket.EAI_NONAME}], True, id="a name server outside the cluster"),
+        pytest.param([DELETED, DELETED, {}], True, id="some answers are wrong"),
     ],
 )
 def test_only_an_uninstall_cuts_a_drain_short(
-    errors: dict[str, int], is_drained: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    errors: list[dict[str, int]], is_drained: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A worker that gives up during an outage loses the files that only it has."""
+    """A worker that gives up during an outage loses the files that only it has. The `errors` take turns."""
     asked, finish = [], tmp_path / "finish"
 
     def resolve(name: str, _: None) -> None:
         asked.append(name)
-        if asked.count("masters.") == 2:
+        if (turn := asked.count("masters.")) == 20:
             finish.touch()
-        if name in errors:
-            raise socket.gaierror(errors[name], "")
+        if number := errors[turn % len(errors)].get(name):
+            raise socket.gaierror(number, "")
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
     drain = runpy.run_path(str(helm.CHART / "files/drain_worker.py"))["drain"]
     command = ["sh", "-c", f"for _ in $(seq 300); do [ -e {finish} ] && exit 7; sleep 0.1; done; exit 1"]
-    assert drain(["masters", "workers"], command) == (7 if is_drained else 0)
+    assert drain("kubernetes", ["masters", "workers"], command, 0.01) == (7 if is_drained else 0)

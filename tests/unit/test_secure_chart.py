@@ -92,7 +92,7 @@ def test_existing_secrets_are_mounted(tmp_path: Path) -> None:
     secrets = [
         each["secret"]["secretName"] for spec in pod_specs(objects) for each in spec["volumes"] if each["name"] == "tls"
     ]
-    assert sorted(secrets) == ["nodes"] * 7 + ["s3"] * 2
+    assert sorted(secrets) == ["nodes"] * 8 + ["s3"] * 2
     worker = configuration(objects, "alluxio-worker", tmp_path)
     assert (worker.text(tls.KEY), worker.text(RULE)) == ("/etc/alluxio-tls/tls.key", "*")
 

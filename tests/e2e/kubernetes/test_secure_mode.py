@@ -65,16 +65,21 @@ def test_turning_it_on_loses_nothing(release: Release) -> None:
     )
     release.alluxio(f"fs mv {folder}/unstorable {folder}/renamed -Dalluxio.user.file.writetype.default=MUST_CACHE")
 
+    def check_that_a_stranger_cannot_read() -> None:
+        token = release.alluxio("auth token create --user stranger").strip()
+        with pytest.raises(Failed, match="Permission denied"):
+            node.exec("stranger", "env", f"ALLUXIO_TOKEN={token}", "alluxio", "fs", "cat", f"{folder}/renamed")
+
     take_step(release, 2)
+    node.wait_until_ready(release.client("stranger"))
+    check_that_a_stranger_cannot_read()
     take_step(release, 3)
     node.wait_until_ready(start_pod(release, "after"), start_pod(release, "other", account="reviewer", subPath="d"))
     script = "cd /data; cat d/f renamed; echo 3 >> log; chmod 600 log; cat log; echo new > d/f; mkdir d/e"
     assert node.sh("after", script).split() == ["model", "2", "1", "3"]
     assert node.sh("other", "cd /data; cp f e/copy; rm f; cat e/copy") == "new\n"
     assert f"serviceaccount.{NAMESPACE}.reviewer" in node.sh("other", "alluxio auth whoami")
-    stranger = release.alluxio("auth token create --user stranger").strip()
-    with pytest.raises(Failed, match="Permission denied"):
-        node.exec("other", "env", f"ALLUXIO_TOKEN={stranger}", "alluxio", "fs", "cat", f"{folder}/renamed")
+    check_that_a_stranger_cannot_read()
 
     node.delete("after", "other")
     node.kubectl("delete", "pvc", "checkpoints")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from collections.abc import Iterator
@@ -48,7 +49,8 @@ class TestThreeMasters:
     def release(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Release]:
         # A worker that waited for the deleted masters would outlast the test's patience.
         patient = {"worker": {"drainSeconds": 900, "properties": {"alluxio.user.rpc.retry.max.duration": "15min"}}}
-        with installed(tmp_path_factory.mktemp("invalid"), {"worker": {"count": 1}}, patient) as release:
+        choosy = {"master": {"properties": {"alluxio.master.persistence.blacklist": "unstorable"}}}
+        with installed(tmp_path_factory.mktemp("invalid"), {"worker": {"count": 1}}, patient, choosy) as release:
             yield release
 
     def test_an_invalid_property_is_refused_before_anything_changes(self, release: Release) -> None:
@@ -98,6 +100,17 @@ class TestThreeMasters:
         release.wait_until_ready()
         assert "alluxioworker" in release.node.exec("alluxio-worker-0", "ls", "/ssd")
 
+    def test_a_file_that_cannot_be_persisted_stops_an_uninstall(self, release: Release) -> None:
+        """Helm then refuses upgrades until the rollback that the manual names."""
+        before, revision = uids(release, "master", "worker"), json.loads(release.helm("status", "-o=json"))["version"]
+        release.alluxio(f"{WRITE_TO_CACHE} /unstorable")
+        with pytest.raises(Failed, match="(?s)/unstorable.*--no-hooks"):
+            release.helm("uninstall")
+        print(release.helm("history"))
+        release.helm("rollback", str(revision), "--wait")
+        assert uids(release, "master", "worker") == before and SAMPLE in release.alluxio("fs cat /unstorable")
+        release.alluxio("fs rm /unstorable")
+
     def test_an_uninstall_leaves_only_claims(self, release: Release) -> None:
         assert "Passed the test" in release.helm("test", "--logs")
         misspelt = {"properties": {"alluxio.master.worker.timout": "1min"}}
@@ -107,7 +120,6 @@ class TestThreeMasters:
         assert re.search("Warning: .*timout", release.node.logs("alluxio-check-master-*"))
         assert release.pods("test") and release.pods("check-worker")
         release.alluxio(f"{WRITE_TO_CACHE} /last")
-        release.alluxio("job submit --type persist --src /")  # as the manual says
         claims = release.node.kubectl("get", "persistentvolumeclaims", "-o", "name")
         uninstall(release)
         assert claims and release.node.kubectl("get", "persistentvolumeclaims", "-o", "name") == claims

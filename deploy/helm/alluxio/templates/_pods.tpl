@@ -150,8 +150,8 @@ volumeMounts:
 The init container that copies a pod's configuration once; takes the context and the resources of the main container.
 
 An upgrade changes the files in /etc/alluxio of all pods at once. That is right for certificates. But with a wrong
-property, no old pod could restart its container or drain its worker. The copy is on disk and is never replaced, since
-init containers run again after the node's reboot.
+property, no old pod could restart its container or drain its worker. The copy is in memory, like the Secret, since
+properties may contain credentials. Init containers can run again, so an existing copy is never replaced.
 */}}
 {{- define "alluxio.keepConfiguration" -}}
 - name: keep-configuration
@@ -161,7 +161,7 @@ init containers run again after the node's reboot.
     - |
       cd /etc/alluxio-kept
       for file in log.properties alluxio-site.properties; do
-        if [ ! -e $file ]; then cp -f /etc/alluxio/$file .new; sync .new; mv .new $file; fi
+        if [ ! -e $file ]; then cp -f /etc/alluxio/$file .new; mv .new $file; fi
       done
   {{- include "alluxio.image" (index . 0) | nindent 2 }}
   resources: {{ toJson (index . 1 | default dict) }}
@@ -201,7 +201,7 @@ init containers run again after the node's reboot.
     defaultMode: {{ include "alluxio.secretMode" $ }}
     {{- /* A hook may run before the chart's objects exist. */}}
     optional: {{ has "hook" (slice . 2) }}
-- {name: kept, emptyDir: {}}
+- {name: kept, emptyDir: {medium: Memory}}
 - {name: home, emptyDir: {}}
 - {name: tmp, emptyDir: {}}
 {{- include "alluxio.secureVolumes" . }}

@@ -13,6 +13,24 @@ spec:
       {{- $members := print "-Dalluxio.master.embedded.journal.addresses=" (include "alluxio.masters" (list . "embedded")) }}
       {{- include "alluxio.commandPod" (list . (list "init" "check-members" $members)) | nindent 6 }}
 ---
+# An uninstall deletes masters and workers together, so no worker can drain. It stops unless all files are persisted.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "alluxio.metadata" (list . "uninstall") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  {{- include "alluxio.hookJob" (list . "uninstall") | nindent 2 }}
+    spec:
+      {{- $advice := "Nothing was uninstalled. Correct this and try again, or add --no-hooks to give up unpersisted files." }}
+      {{- $script := printf "alluxio job submit --type persist --src / || { echo %q; exit 1; }" $advice }}
+      {{- $pod := include "alluxio.commandPod" (list . (list $script)) | fromYaml }}
+      {{- $_ := set (first $pod.containers) "command" (list "tini" "--" "sh" "-c") }}
+      {{- toYaml $pod | nindent 6 }}
+---
 # `helm test` writes and reads files.
 apiVersion: v1
 kind: Pod
@@ -25,7 +43,7 @@ spec:
   {{- include "alluxio.commandPod" (list . (list "exec" "basicIOTest" "--readType" "CACHE" "--writeType" "CACHE_THROUGH")) | nindent 2 }}
 ---
 # The test's pod has to stay for `helm test --logs`, and an uninstall does not delete hooks. This Job adopts the pod, and
-# takes it along when Helm deletes the Job. It starts no pod itself, so a release with a wrong image can be uninstalled.
+# takes it along when Helm deletes the Job. It starts no pod itself.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -58,6 +58,7 @@ spec:
                   - -I
                   - -c
                   - {{ .Files.Get "files/drain_worker.py" | toJson }}
+                  - kubernetes.default.svc.{{ .Values.clusterDomain }}
                   - {{ include "alluxio.domain" (list . "master") }}
                   - {{ include "alluxio.domain" $role }}
                   - sh

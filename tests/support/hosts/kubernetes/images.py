@@ -29,7 +29,6 @@ IMAGE = f"pyalluxio:{__version__}"  # the chart's default
 PAUSE, PROVISIONER, REGISTRAR = "pause:test", "provisioner:test", "registrar:test"
 PLACEHOLDER = "placeholder"
 
-_SITE = "opt/alluxio/lib/python3.11/site-packages"
 _DOCKERFILE = (ROOT / "Dockerfile").read_text().replace("\\\n", "")
 _COMMAND = "#!/opt/alluxio/bin/python\nimport sys\nfrom pyalluxio.__main__ import main\nsys.exit(main())\n"
 _OCI = "application/vnd.oci.image"
@@ -118,10 +117,12 @@ def _checkout() -> bytes:
         f"[{group}]\n" + "".join(f"{name} = {target}\n" for name, target in named.items())
         for group, named in groups.items()
     )
-    about = f"{_SITE}/pyalluxio-{__version__}.dist-info"
+    root = libraries()
+    (site,) = (each.relative_to(root) for each in root.glob("opt/alluxio/lib/*/site-packages"))
+    about = f"{site}/pyalluxio-{__version__}.dist-info"
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", format=tarfile.GNU_FORMAT) as archive:
-        archive.add(package, f"{_SITE}/pyalluxio")
+        archive.add(package, f"{site}/pyalluxio")
         archive.add(Path(__file__).with_name("sidecars.py"), "sidecars.py")
         _add(archive, "opt/alluxio/bin/alluxio", _COMMAND.encode())
         _add(archive, f"{about}/METADATA", f"Name: pyalluxio\nVersion: {__version__}\n".encode())
