@@ -233,6 +233,30 @@ def test_only_folders_of_the_driver_are_deleted(site: Site) -> None:
     assert (ufs / "team/older/data").exists() and (ufs.parent / "bucket/data").exists()
 
 
+def test_a_close_waits_for_a_late_token(site: Site) -> None:
+    """A Secret's new token reaches the node after the old one has ended. A refused close would drop a checkpoint."""
+    node, first = site.node, site.cluster.token("ann")
+    node.publish("h", "/models", secrets={"token": first.secret}, flags=["entry_timeout=0", "attr_timeout=0"])
+    pod = node.start_pod(
+        "h",
+        """read; cd /mnt; exec 3> small 4> large; echo text >&3; for i in {1..6}; do cat model; done >&4; echo open
+        read; echo closing; exec 4>&- 3>&-
+        read; sync small large; echo closed""",
+    )
+    assert answer(pod) == "open"
+    site.root.auth.revoke_token(first.info.id)
+    node.run_pod("h", "while ls /mnt; do sleep 0.2; done")
+    assert answer(pod) == "closing"
+    wait_until(lambda: "wait for a valid token" in node.host.log_text(), 30, "a close that waits")
+    second = site.cluster.token("ann")
+    node.publish("h", "/models", secrets={"token": second.secret}, flags=["entry_timeout=0", "attr_timeout=0"])
+    assert answer(pod) == "closed"
+    finish(pod)
+    node.unpublish("h")
+    assert site.root.read_bytes("/models/small") == b"text\n"
+    assert hashlib.sha256(site.root.read_bytes("/models/large")).digest() == hashlib.sha256(MODEL * 6).digest()
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("is_late", [False, True], ids=["renewed in time", "renewed late"])
 def test_open_files_outlive_the_first_token(site: Site, is_late: bool) -> None:

@@ -156,6 +156,11 @@ class MasterClient:
         finally:
             await self.finder.close()
 
+    @property
+    def needs_token(self) -> bool:
+        """Whether the next call has to log in with a token, for example because the last one has expired."""
+        return self._options.token is not None and not (self._lease and self._lease.channel.is_authenticated)
+
     # --- the loop ---------------------------------------------------------------------------------------------------
 
     def retry(self) -> Retry:

@@ -29,6 +29,7 @@ from pyalluxio.errors import (
     AlreadyExists,
     FileReplaced,
     InvalidFileSize,
+    LoginRefused,
     NotFound,
     Unauthenticated,
     Unimplemented,
@@ -689,9 +690,21 @@ class Draft:
         if status is None or not isinstance(self._content, Streamed) or status.file_id != self._content.file_id:
             raise self._replaced()
 
+    async def _wait_for_token(self) -> None:
+        """Wait for a late token as long as for a missing leader: a refused login would discard the changes."""
+        fs = self._tree.fs
+        if fs.context.master.needs_token:
+            async for _ in fs.context.master.retry():
+                try:
+                    await fs.auth.verified_user()
+                    return
+                except LoginRefused as error:
+                    once(log, logging.WARNING, f"Changed files wait for a valid token. {error}")
+
     async def _store_changes(self) -> None:
         if not self._node.is_dirty or self._node.is_deleted:
             return
+        await self._wait_for_token()
         if self._appender is not None:
             await self._appender.store(self._appender.log.length, self._rewrite)
         else:
@@ -771,6 +784,7 @@ class Draft:
         node, content = self._node, self._content
         if not node.is_dirty or node.is_deleted or content is None or self.state.is_blank:
             return
+        await self._wait_for_token()
         await self._check_original()
         if isinstance(content, Streamed):
             await content.flush()
