@@ -32,7 +32,7 @@ from pyalluxio.web.sources.master_facts import MasterFacts
 from pyalluxio.web.sources.master_sources import MasterSources
 from pyalluxio.web.views import numbers
 from pyalluxio.web.views.hits import hits, savings
-from pyalluxio.web.views.master import master, quorum_of
+from pyalluxio.web.views.master import master
 from pyalluxio.web.views.mounts import mounts
 from pyalluxio.web.views.workers import workers
 
@@ -120,14 +120,9 @@ def build(
 
     async def health(request: Request) -> Response:
         """Answer 200 on the master that serves and 503 on others, for load balancers."""
-        facts = await read()
-        leader = quorum_of(facts).leader
-        body = {
-            "isServing": facts.is_serving,
-            "leader": None if leader is None else leader.address,
-            "reason": facts.journal.no_leader_reason,
-        }
-        return JSONResponse(body, 200 if facts.is_serving else 503)
+        known = sources.leadership()
+        body = {"isServing": known.is_serving, "leader": known.address, "reason": known.reason}
+        return JSONResponse(body, 200 if known.is_serving else 503)
 
     async def info(request: Request) -> Response:
         facts = await read()

@@ -173,6 +173,8 @@ async def test_a_failover_is_seen(watched: Watched) -> None:
         assert get(process, "/health/live")[0] == 200
         assert get(process, "/health/ready")[0] == 200
     assert sum(metrics_of(master)["alluxio_failover_seconds_count"] for master in others) == 0
+    status, text = get(others[0], "/leader")[:2]
+    assert status == 503 and watched.masters.address(old) in str(text)
     old.kill()
     new = await watched.masters.leader(TIMEOUT_S)
     assert get(new, "/leader")[0] == 200

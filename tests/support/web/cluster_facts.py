@@ -30,7 +30,7 @@ from pyalluxio.web.auth.visitor import VISITOR
 from pyalluxio.web.sources.contents import Contents
 from pyalluxio.web.sources.log_files import LogFiles
 from pyalluxio.web.sources.master_facts import MasterFacts, Persists
-from pyalluxio.web.sources.master_sources import MasterSources
+from pyalluxio.web.sources.master_sources import KnownLeader, MasterSources
 from pyalluxio.web.sources.other_masters import PeerReports
 from pyalluxio.wire.server.call_times import CallTimes
 from tests.support.configuration import conf_of
@@ -134,6 +134,7 @@ def sources(conf: Configuration, **others: Any) -> MasterSources:
         "loads": lambda: (),
         "audit": without_audit,
         "hits": _no_hits,
+        "leadership": lambda: KnownLeader(True, "h1:19998", ""),
     }
     return MasterSources(**{**known, **others})
 

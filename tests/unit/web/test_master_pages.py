@@ -9,6 +9,7 @@ import pytest
 
 from pyalluxio.master.state.mount_table import MountInfo
 from pyalluxio.web.sources.master_facts import MasterFacts
+from pyalluxio.web.sources.master_sources import KnownLeader
 from pyalluxio.web.sources.other_masters import Follower, PeerReports
 from pyalluxio.web.views.master import master
 from tests.support.configuration import conf_of
@@ -172,7 +173,13 @@ async def test_pages_renew_themselves_unless_reported_not_to() -> None:
 
 
 async def test_who_leads_for_load_balancers() -> None:
-    leader, standby = application(facts()), application(facts(own=1))
+    """They ask often and without a login, and must not wait for other masters, a disk or a bucket."""
+
+    async def read() -> MasterFacts:
+        raise AssertionError("all facts were gathered")
+
+    leader = pages(facts().conf, read)
+    standby = pages(facts().conf, read, leadership=lambda: KnownLeader(False, "h1:19998", ""))
     assert (await visit(leader, "/leader")).status == 200
     answer = await visit(standby, "/leader")
     assert (answer.status, answer.json["leader"]) == (503, "h1:19998")

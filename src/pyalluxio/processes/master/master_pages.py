@@ -48,7 +48,7 @@ from pyalluxio.web.sources.contents import Contents
 from pyalluxio.web.sources.history import STEP_S, History, Reading
 from pyalluxio.web.sources.log_files import LogFiles
 from pyalluxio.web.sources.master_facts import MasterFacts, Persists
-from pyalluxio.web.sources.master_sources import MasterSources
+from pyalluxio.web.sources.master_sources import KnownLeader, MasterSources
 from pyalluxio.web.sources.other_masters import OtherMasters, PeerReports
 from pyalluxio.web.sources.process_numbers import OF_THIS_PROCESS
 from pyalluxio.web.sources.storage_spaces import StorageSpaces
@@ -113,8 +113,14 @@ class MasterPages:
             loads=self._loads,
             audit=audit_of_jobs(master),
             hits=self._hits,
+            leadership=self._leadership,
         )
         return master_app.build(master.conf, self.read, sources, more, guard)
+
+    def _leadership(self) -> KnownLeader:
+        journal = self._status()
+        leader = self._rpc_address(journal.leader) if journal.leader else None
+        return KnownLeader(self._master.is_serving, leader, journal.no_leader_reason)
 
     async def _hits(self, user: str, wait_s: float | None) -> dict[str, Any] | None:
         master = self._master

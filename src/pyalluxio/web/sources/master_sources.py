@@ -20,6 +20,14 @@ from pyalluxio.web.sources.master_facts import Persists
 from pyalluxio.wire.server.call_times import CallTimes
 
 
+class KnownLeader(Struct, frozen=True):
+    """Whether this master serves, and the leader's RPC address or the reason why there is none."""
+
+    is_serving: bool
+    address: str | None
+    reason: str
+
+
 class MasterSources(Struct, frozen=True):
     """The sources that a page reads when it is requested.
 
@@ -36,6 +44,7 @@ class MasterSources(Struct, frozen=True):
     audit       records actions on jobs
     hits        hits and cached bytes as a user may see them, after waiting so many seconds for a new count of the
                 cached bytes (None: it is not needed); None unless this master leads
+    leadership  who leads, as known without a call or a wait
     """
 
     view: VisitorView
@@ -52,3 +61,4 @@ class MasterSources(Struct, frozen=True):
     loads: Callable[[], Sequence[JobInfo]]
     audit: Audit
     hits: Callable[[str, float | None], Awaitable[Mapping[str, Any] | None]]
+    leadership: Callable[[], KnownLeader]
