@@ -101,7 +101,8 @@ def table(names: Sequence[str], results: Mapping[str, Result]) -> str:
             rows.append((name, "not run", "", "", ""))
         else:
             minutes = f"{result.minutes:.1f}" + (f" (over {PART_MINUTES})" if result.minutes > PART_MINUTES else "")
-            rows.append((name, "passed" if result.has_passed else "FAILED", minutes, result.commit, result.summary))
+            verdict = "FAILED" if not result.has_passed else "passed" if "passed" in result.summary else "skipped"
+            rows.append((name, verdict, minutes, result.commit, result.summary))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join(f"| {' | '.join(map(str.ljust, row, widths))} |" for row in rows)
 

@@ -140,6 +140,23 @@ async def test_a_client_that_stops_reading_loses_its_connection(served: Served) 
         await until(lambda: not served.server.connections, 20, "the end of all connections")
 
 
+def test_a_socket_may_close_before_its_protocol_knows(served: Served) -> None:
+    """With TLS that takes a turn of the loop. A look at the socket in between logged a traceback for each probe."""
+
+    async def watch(line: socket.socket) -> set[int]:
+        (connection,) = served.server.connections
+        line.close()
+        unsent = set()
+        while served.server.connections:
+            unsent.add(connection.progress()[1])
+            await asyncio.sleep(0)
+        return unsent
+
+    with served.connect() as line:
+        wait_until(lambda: served.server.connections)
+        assert asyncio.run_coroutine_threadsafe(watch(line), served.loop).result(30) == {0}
+
+
 async def test_a_buffer_is_not_refilled_while_it_is_being_sent(served: Served) -> None:
     """The kernel takes a small part of a piece at a time, so the client would get bytes of the next piece."""
     async with served.download(3, "close") as reader:
