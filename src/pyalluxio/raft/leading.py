@@ -201,6 +201,8 @@ class Leadership:
             has_more = progress.accepted(reply.match_index, reply.call_id)
             if has_more and reply.match_index > self._log.commit_index:
                 self.advance_commit()
+        elif progress.recovery or self._is_staged(reply.sender):  # its vote would wait for the next write
+            self._append_for_proof(progress)
         self._send_entries(reply.sender, progress)
         self._send_commit(reply.sender, progress)
         if self.change is not None:
@@ -234,13 +236,17 @@ class Leadership:
             return True
         next_index = Index(min(next_index, self._log.last_index + 1))
         progress.lost_its_log(recovery, next_index, self._call_id)
-        if next_index > self._log.last_index and self._log.commit_index != NO_INDEX and self.transfer is None:
-            # Only a newly written entry proves that the member has everything: an idle quorum needs one more.
+        self._append_for_proof(progress)
+        self._send_entries(peer, progress)
+        return False
+
+    def _append_for_proof(self, progress: Progress) -> None:
+        """Append an entry if a member lacks none, but has not acknowledged them: only a new entry makes it do so."""
+        is_unproven = not progress.in_flight and progress.match_index < self._log.last_index < progress.next_index
+        if is_unproven and self._log.commit_index != NO_INDEX and self.transfer is None:
             index = Index(self._log.last_index + 1)
             self._log.append([Entry(self._state.term, index, EntryKind.METADATA, commit_index=self._log.commit_index)])
             self._send_entries_to_all()
-        self._send_entries(peer, progress)
-        return False
 
     # --- sending ---------------------------------------------------------------------------------------------------
 
