@@ -39,7 +39,7 @@ async def take_snapshots(
     # The size of the log after the last snapshot; measured a round later, when the log has been shortened.
     stayed_bytes: int | None = 0
     waited_s = 0.0
-    version, compacts_in_s = None, 0.0
+    version, compacts_in_s, retries_in_s = None, 0.0, 0.0
     while True:
         await asyncio.sleep(CHECK_INTERVAL_S)
         waited_s += CHECK_INTERVAL_S
@@ -51,17 +51,18 @@ async def take_snapshots(
             stayed_bytes = min(log_bytes(), retained_bytes)
         before, version = version, state.store.idle_version
         compacts_in_s -= CHECK_INTERVAL_S
+        retries_in_s -= CHECK_INTERVAL_S
         try:
             has_shrunk = compacts_in_s <= 0 and version == before and state.should_compact()
             if has_shrunk:
                 compacts_in_s = COMPACT_INTERVAL_S
                 await state.compact()
-            if has_shrunk or log_bytes() - stayed_bytes >= log_bytes_max:
+            if has_shrunk or (retries_in_s <= 0 and log_bytes() - stayed_bytes >= log_bytes_max):
                 await state.checkpoint(state_durable)
                 stayed_bytes = None
         except (DiskFull, OSError) as error:
             log.error("No snapshot of the namespace could be taken, the log keeps growing: %s", error)
-            await asyncio.sleep(RETRY_INTERVAL_S)
+            retries_in_s = RETRY_INTERVAL_S  # compaction goes on, since that is what makes room
 
 
 def purgeable(status: JournalStatus, snapshot_index: Index, kept_bytes_max: int) -> Index:

@@ -206,6 +206,23 @@ async def test_full_disk_is_no_reason_to_end(tmp_path: Path, monkeypatch: pytest
     state.close()
 
 
+async def test_a_failed_snapshot_delays_no_compaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If a first deletion freed too little of a full disk, the next one made room only a minute later."""
+    for name in ("CHECK_INTERVAL_S", "COMPACT_INTERVAL_S"):
+        monkeypatch.setattr(snapshot_policy, name, 0.01)
+    state = one_at(tmp_path, 0)
+    monkeypatch.setattr(snapshots, "FREE_BYTES_MIN", 1 << 62)
+    wishes = [False, True, True]
+    monkeypatch.setattr(state, "should_compact", lambda: bool(wishes) and wishes.pop())
+    durable: list[Index] = []
+    task = asyncio.create_task(snapshot_policy.take_snapshots(state, lambda: 0, durable.append, 1000))
+    await until(lambda: not wishes)
+    assert durable == []
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+    state.close()
+
+
 async def test_log_that_is_retained_on_purpose_is_no_reason_for_another_snapshot(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
