@@ -122,6 +122,7 @@ class WebServer:
             access_log=False,
             lifespan="off",
             server_header=False,
+            timeout_keep_alive=int(IDLE_S) + 1,  # the listener ends idle connections; the default of 5 s came first
             timeout_graceful_shutdown=int(STOP_TIMEOUT_S),
             ssl_context_factory=None if tls is None else lambda config, default: server_context(tls),
         )
