@@ -228,10 +228,16 @@ async def test_one_master_becomes_three_without_format(tmp_path: Path) -> None:
         await (await quorum.leader(other_than=first)).propose(b"without the first")
 
 
+async def until_all_have_answered(leader: Member) -> None:
+    """A majority is enough to lead, but a smaller quorum may need the others."""
+    await until(lambda: all(peer.votes and peer.lag == 0 for peer in leader.node.status().peers), what="all answers")
+
+
 async def test_a_leader_that_is_left_out_hands_over(tmp_path: Path) -> None:
     """Removing the leader must not stop the service for an election timeout."""
     async with Quorum(tmp_path).start() as quorum:
         leader = await quorum.leader()
+        await until_all_have_answered(leader)
         rest = [member.address for member in quorum.followers()]
         await asyncio.wait_for(leader.node.change_members(rest), 20)
         successor = await quorum.leader(other_than=leader)
@@ -245,6 +251,7 @@ async def test_a_removed_member_is_reported_so_also_when_it_is_started_again(tmp
     async with Quorum(tmp_path, size=4).start() as quorum:
         leader = await quorum.leader()
         await leader.propose(b"x")
+        await until_all_have_answered(leader)
         living, stopped, _ = quorum.followers()
         await stopped.stop()
         rest = [member.address for member in quorum.members.values() if member is not stopped]
