@@ -8,7 +8,6 @@ import errno
 import logging
 import random
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import WeakSet
 
@@ -16,6 +15,7 @@ from pyalluxio import retry
 from pyalluxio.client.options import Defaults
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, Unavailable
+from pyalluxio.forks import cached_property
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 
 if TYPE_CHECKING:

@@ -24,7 +24,7 @@ from collections.abc import (
     Iterable,
     Mapping,
 )
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from pyalluxio import path as paths
@@ -38,6 +38,7 @@ from pyalluxio.errors import (
     AlluxioError,
     InvalidArgument,
 )
+from pyalluxio.forks import cached_property
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
 
 if TYPE_CHECKING:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import cached_property
 from typing import Any, NamedTuple, TypeVar
 
 from pyalluxio.conf import values
@@ -20,6 +19,7 @@ from pyalluxio.conf.problem import Problem
 from pyalluxio.conf.sources import Setting, Source, Written, layer
 from pyalluxio.conf.table import TABLE, Property, is_secret
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.forks import cached_property
 from pyalluxio.passwords import MASK
 
 ROLE_SCOPES = {

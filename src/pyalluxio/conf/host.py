@@ -8,8 +8,8 @@ from __future__ import annotations
 import getpass
 import os
 import socket
-from functools import cached_property
 
+from pyalluxio.forks import cached_property
 from pyalluxio.portable import IS_LINUX, IS_WINDOWS, cpu_count
 
 # A memory file system smaller than this (containers often get 64 MB) cannot hold the few 64 MB blocks of one open

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
+
+from pyalluxio.forks import cached_property
 
 
 class Problem:

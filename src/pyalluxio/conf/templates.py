@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from functools import cached_property
+
+from pyalluxio.forks import cached_property
 
 _NAME = r"[\w.-]+?"
 

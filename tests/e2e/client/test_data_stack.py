@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
@@ -13,6 +11,7 @@ import pytest
 from tests.support.e2e import cluster, either
 from tests.support.hosts import pages
 from tests.support.scale import sample
+from tests.support.stacks import run_python
 
 pytestmark = pytest.mark.e2e
 
@@ -53,17 +52,8 @@ def run(conf: Path, name: str, *words: str, timeout_s: float = TIMEOUT_S) -> str
 def python(conf: Path, *words: str | Path, timeout_s: float = TIMEOUT_S) -> str:
     """Run Python as a user with that configuration; return what it prints."""
     home = {"HOME": str(conf), "HF_HOME": str(conf / "huggingface"), "HF_HUB_DISABLE_TELEMETRY": "1"}
-    done = subprocess.run(
-        [sys.executable, *words],
-        env={**cluster.environment({}), **home, "ALLUXIO_CONF_DIR": str(conf)},
-        cwd=conf,
-        capture_output=True,
-        text=True,
-        timeout=timeout_s,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    env = {**cluster.environment({}), **home, "ALLUXIO_CONF_DIR": str(conf)}
+    return run_python(*words, timeout_s=timeout_s, env=env, cwd=conf)
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,6 @@ import atexit
 import contextlib
 import io
 import os
-import threading
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NamedTuple, ParamSpec, Protocol, TypeVar, overload
@@ -38,7 +37,7 @@ from pyalluxio.client.file_system import AsyncFileSystem
 from pyalluxio.client.path_calls import StrPath
 from pyalluxio.client.tracebacks import end_at_caller
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.portable import at_fork
+from pyalluxio.forks import ProcessLock
 from pyalluxio.wire.client import grpc_after_fork
 
 if TYPE_CHECKING:
@@ -138,15 +137,7 @@ class _Connection(NamedTuple):
         return self.session.is_inherited and not self.session.is_ended
 
 
-_connecting = threading.Lock()
-
-
-def _after_fork() -> None:
-    global _connecting
-    _connecting = threading.Lock()  # another thread may have held it
-
-
-at_fork(after_in_child=_after_fork)
+_connecting = ProcessLock()
 
 
 def _not_connected(kind: type[FileSystem], wanted: dict[str, Any]) -> FileSystem:

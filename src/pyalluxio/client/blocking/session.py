@@ -12,7 +12,8 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from pyalluxio.client.callers_thread import continued
 from pyalluxio.errors import InvalidArgument
-from pyalluxio.portable import IS_WINDOWS, at_fork
+from pyalluxio.forks import ProcessLock
+from pyalluxio.portable import IS_WINDOWS
 from pyalluxio.wire.client import grpc_after_fork
 
 try:
@@ -83,7 +84,7 @@ class SharedLoop:
     """
 
     _shared: ClassVar[SharedLoop | None] = None
-    _guard: ClassVar[threading.Lock] = threading.Lock()
+    _guard: ClassVar[ProcessLock] = ProcessLock()
 
     def __init__(self) -> None:
         self.loop = new_event_loop()
@@ -98,13 +99,6 @@ class SharedLoop:
                 grpc_after_fork.load_again()
                 cls._shared = cls()
             return cls._shared
-
-    @classmethod
-    def _after_fork(cls) -> None:
-        cls._guard = threading.Lock()  # another thread may have held it
-
-
-at_fork(after_in_child=SharedLoop._after_fork)
 
 
 class Session:

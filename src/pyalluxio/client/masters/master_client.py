@@ -12,7 +12,6 @@ import itertools
 import logging
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from pyalluxio.client import file_info as info
@@ -21,6 +20,7 @@ from pyalluxio.client.masters.outage import Outage, Search
 from pyalluxio.client.masters.worker_list import WorkerList
 from pyalluxio.client.quiet_task import quiet_task
 from pyalluxio.errors import AlluxioError, FileDoesNotExist, Status, Unavailable
+from pyalluxio.forks import cached_property
 from pyalluxio.retry import JITTER, Retry, RetryPolicy, now_s
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb

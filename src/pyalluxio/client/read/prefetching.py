@@ -22,13 +22,13 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pyalluxio.client import options
 from pyalluxio.client.read.read_order import ReadOrder, WantedPage
 from pyalluxio.client.read.whole_reads import SteppedRead, WholeReads
 from pyalluxio.errors import AlluxioError, Unimplemented
+from pyalluxio.forks import cached_property
 from pyalluxio.wire.blocks.read_frames import FETCHES, IS_AHEAD, WITH_ATTRIBUTES, WITH_STATUS
 from pyalluxio.wire.blocks.small_blocks import AHEAD_BLOCK_BYTES_MAX, AHEAD_HELD_S, SMALL_BLOCK_BYTES_MAX
 

@@ -20,7 +20,6 @@ import logging
 import math
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
-from functools import cached_property
 from itertools import islice
 from time import monotonic
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -34,6 +33,7 @@ from pyalluxio.client.read.file_pattern import FILE_BYTES_MIN, NEVER, SHARE_AFTE
 from pyalluxio.client.read.file_sources import FileSources, is_cold
 from pyalluxio.client.read.unread import GRANTED_BYTES_MIN, UNREAD
 from pyalluxio.errors import AlluxioError
+from pyalluxio.forks import cached_property
 from pyalluxio.wire.blocks.checksums import SPAN_BYTES
 
 if TYPE_CHECKING:

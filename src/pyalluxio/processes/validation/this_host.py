@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pyalluxio.conf import validate
@@ -18,6 +17,7 @@ from pyalluxio.conf.addresses import (
 )
 from pyalluxio.conf.masked import masked
 from pyalluxio.errors import AlluxioError
+from pyalluxio.forks import cached_property
 from pyalluxio.processes import blocks_after_logout
 from pyalluxio.processes.hosts import host_files
 from pyalluxio.processes.hosts.host_files import Host

@@ -11,7 +11,6 @@ import codecs
 import logging
 import os
 import ssl
-import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -22,6 +21,7 @@ import grpc
 from grpc import aio
 
 from pyalluxio.errors import ConfigurationError
+from pyalluxio.forks import ProcessLock
 
 if TYPE_CHECKING:
     from pyalluxio.conf import Configuration
@@ -155,7 +155,7 @@ class Files:
 
     def __init__(self, tls: Tls, clock: Callable[[], float] = time.time) -> None:
         self._tls = tls
-        self._lock = threading.Lock()
+        self._lock = ProcessLock()
         self._stamp: tuple[object, ...] = ()
         self._pems: Pems | None = None
         self._clock = clock

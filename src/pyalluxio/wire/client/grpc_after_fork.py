@@ -30,6 +30,7 @@ from grpc import __version__ as _VERSION  # noqa: N812
 
 from pyalluxio import system_calls
 from pyalluxio.errors import FailedPrecondition
+from pyalluxio.forks import ProcessLock
 from pyalluxio.portable import IS_LINUX, at_fork
 from pyalluxio.wire.auth import tls
 
@@ -46,7 +47,7 @@ CHECK_TIMEOUT_S = 20.0
 _CHECK_CALL_S = 0.005
 
 _loaded_in = os.getpid()
-_loading = threading.Lock()
+_loading = ProcessLock()
 _failure: Exception | None = None  # why there is no working copy; children of this process cannot make one either
 _library_file: str | None = None
 # Freeing what belongs to the earlier copy would call it, and it may wait for a thread that is not here.
@@ -178,12 +179,6 @@ def _has_caller(listener: socket.socket) -> bool:
     return True
 
 
-def _unlock() -> None:
-    global _loading
-    _loading = threading.Lock()  # another thread may have held it
-
-
-at_fork(after_in_child=_unlock)
 # Objects in cycles are freed only by the garbage collector, which then leaves alone what was there before the fork.
 at_fork(
     before=lambda: _of_forks.append([channel() for channel in list(_channels)]),
