@@ -63,7 +63,7 @@ QUICK = ("a mount is one owner", "a lock outlives its descriptor", "an unlock st
 
 def test_locks_exclude_and_no_increment_is_lost() -> None:
     fresh_count, seen = int(os.environ.get("SEEDS", "0")), Counter[str]()
-    for seed in random.sample(range(1 << 30), fresh_count) or (20, 21, 22, 25):
+    for seed in random.sample(range(1 << 30), fresh_count) or (20, 21, 22, 25, 359553661):
         print(f"seed {seed}")
         cluster = LockedMounts(seed)
         cluster.run()

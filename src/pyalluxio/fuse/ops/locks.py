@@ -84,6 +84,9 @@ class SavedLock(Struct, array_like=True, gc=False):
     epoch: int = 0
 
 
+SavedLocks = dict[tuple[str, bool], SavedLock]
+
+
 class _Link:
     """Connects a claim to the session of its user. `turn` lets one request at a time change it."""
 
@@ -100,7 +103,7 @@ class Locks:
 
     expire     makes the kernel drop the attributes of a node; set by the owner of the connection
     drop_name  as that of `Invalidation`; set likewise
-    unsaved    what the mount's next process does not know yet, by name
+    unsaved    what the mount's next process does not know yet, by name and `is_flock`
     """
 
     def __init__(self, tree: Tree, files: Files) -> None:
@@ -114,7 +117,7 @@ class Locks:
         self.expire: Callable[[int], None] = lambda _: None
         self.drop_name: Callable[[int, bytes], Awaitable[bool]] = lambda _id, _name: asyncio.sleep(0, True)
         self.missing = MissingNames(tree.options.negative_timeout)
-        self.unsaved: dict[str, SavedLock] = {}
+        self.unsaved: SavedLocks = {}
 
     # --- requests ---------------------------------------------------------------------------------------------------
 
@@ -270,7 +273,7 @@ class Locks:
 
     def _record(self, claim: Claim, ranges: Ranges, path: str) -> None:
         claim.ranges, claim.path = ranges, path if ranges else ""
-        self.unsaved[claim.name] = self.saved(claim)
+        self.unsaved[claim.name, claim.is_flock] = self.saved(claim)
         self._wake()
 
     def _wake(self) -> None:

@@ -35,7 +35,7 @@ from pyalluxio.fuse.kernel.refusals import Refused
 from pyalluxio.fuse.kernel.shared_memory import SharedMemory
 from pyalluxio.fuse.ops.files import Files, is_writing
 from pyalluxio.fuse.ops.listing import Listing, Listings
-from pyalluxio.fuse.ops.locks import LockCall, Locks, SavedLock, name_of
+from pyalluxio.fuse.ops.locks import LockCall, Locks, SavedLock, SavedLocks, name_of
 from pyalluxio.fuse.read.passthrough import Passthrough
 from pyalluxio.fuse.recovery import repeated
 from pyalluxio.fuse.rules.logs import Log
@@ -302,7 +302,7 @@ class Continuation:
                     self._files.restore(file.id, node, file.pid, writes=writes, is_published=file.is_published)
                 if file.is_lock_exclusive is not None:
                     name, whole = name_of(file.id, file.id), (Range(0, LAST_BYTE, file.is_lock_exclusive),)
-                    locks.setdefault(name, SavedLock(file.id, True, name, file.id, file.pid, whole))
+                    locks.setdefault((name, True), SavedLock(file.id, True, name, file.id, file.pid, whole))
         self._locks.restore(each for each in locks.values() if each.ranges and each.handle_id in self._open_files)
         for directory in directories:
             if directory.user in users and directory.node_id in self._nodes:
@@ -331,17 +331,17 @@ class Continuation:
             log.warning("%s cannot be continued: %s", self._name_of(node), error)
             node.is_dirty = False
 
-    def _read_log(self) -> tuple[list[_Node], list[_File], list[_Directory], dict[str, SavedLock], Reply | None]:
+    def _read_log(self) -> tuple[list[_Node], list[_File], list[_Directory], SavedLocks, Reply | None]:
         nodes: dict[int, _Node] = {}
         files: dict[int, _File] = {}
         directories: dict[int, _Directory] = {}
-        locks: dict[str, SavedLock] = {}
+        locks: SavedLocks = {}
         reply = None
         for record in map(msgpack.Decoder(_Record).decode, self._memory.records()):
             nodes.update((node.id, node) for node in record.nodes)
             files.update((file.id, file) for file in record.files)
             directories.update((directory.id, directory) for directory in record.directories)
-            locks.update((lock.name, lock) for lock in record.locks)
+            locks.update(((lock.name, lock.is_flock), lock) for lock in record.locks)
             for node_id in record.dropped_nodes:
                 nodes.pop(node_id, None)
             files.pop(record.closed_file, None)
