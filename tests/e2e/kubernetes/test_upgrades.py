@@ -101,12 +101,11 @@ class TestThreeMasters:
         assert "alluxioworker" in release.node.exec("alluxio-worker-0", "ls", "/ssd")
 
     def test_a_file_that_cannot_be_persisted_stops_an_uninstall(self, release: Release) -> None:
-        """Helm then refuses upgrades until the rollback that the manual names."""
+        """The rollback that the manual names keeps the release, with its pods."""
         before, revision = uids(release, "master", "worker"), json.loads(release.helm("status", "-o=json"))["version"]
         release.alluxio(f"{WRITE_TO_CACHE} /unstorable")
         with pytest.raises(Failed, match="(?s)/unstorable.*--no-hooks"):
             release.helm("uninstall")
-        print(release.helm("history"))
         release.helm("rollback", str(revision), "--wait")
         assert uids(release, "master", "worker") == before and SAMPLE in release.alluxio("fs cat /unstorable")
         release.alluxio("fs rm /unstorable")
