@@ -38,7 +38,10 @@ from tests.support.worker.reporting import ADDRESS, A, B, in_background, open_bl
 
 INTERVAL_S = 0.05
 SETTINGS = ReportSettings(interval_s=INTERVAL_S, rpc_timeout_s=60)
-OPTIONS = ChannelOptions(user="worker", extra=(("grpc.initial_reconnect_backoff_ms", 100),))
+# Ports are reused, and a shared connection would still report that the server of an earlier test has stopped.
+OPTIONS = ChannelOptions(
+    user="worker", extra=(("grpc.initial_reconnect_backoff_ms", 100), ("grpc.use_local_subchannel_pool", 1))
+)
 
 
 class OneOfMany(FakeMaster):
