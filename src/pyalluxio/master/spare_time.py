@@ -1,4 +1,4 @@
-"""Keeps half of the leader's time for calls, however much work it has that nobody waits for.
+"""Limits long background work to half of the leader's time while it has calls.
 
 Short steps are not enough for that (`ops/step_budget.py`). A call that asks a storage takes dozens of turns of the
 event loop, and would wait in each of them for a step of every walk. So such work pauses, and calls have the loop alone.

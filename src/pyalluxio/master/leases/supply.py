@@ -28,7 +28,7 @@ from pyalluxio.master.leases.ledger import FILTER_BITS, PathFilter
 from pyalluxio.master.leases.path_owners import Member, PathOwners
 from pyalluxio.master.leases.recalls import Recalls, new_number
 from pyalluxio.master.leases.statuses import is_leasable
-from pyalluxio.master.leases.surveys import Survey, Surveys
+from pyalluxio.master.leases.surveys import PAUSE_S, Survey, Surveys
 from pyalluxio.master.loop_budget import LoopBudget
 from pyalluxio.master.namespace.freshness.sync_times import Span
 from pyalluxio.master.namespace.operations import FileSystemMaster
@@ -382,9 +382,11 @@ class Supply:
         while self.surveys.due:
             top, _ = self.surveys.due.popitem()
             last, survey = self._walks.get(top), self.surveys.valid(top)
+            # A skipped survey is due again only after PAUSE_S, so a shorter pause between walks must not skip it.
+            may_walk = last is None or last.repeat_s <= self._now_s() + PAUSE_S
             if last is not None and survey is not None and self._now_s() >= survey.offered_s + PROVEN_S:
                 self._offer_tree(survey)
-            elif (last is None or self._now_s() >= last.repeat_s) and (survey := await self.surveys.begin(top)):
+            elif may_walk and (survey := await self.surveys.begin(top)):
                 self.demand.want(top, self._now_s())
                 self._add_walk(top, _Walk([(top, "")], MISSES_MIN * PATHS_PER_MISS, survey=survey))
 

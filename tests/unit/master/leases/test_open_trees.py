@@ -229,3 +229,15 @@ async def test_a_page_confirms_no_older_version_that_is_adopted_meanwhile(
         await site.list_names(TOP)
     site.cluster.clock.ms += 41_000
     assert (await site.cluster.status(report.path)).length == new.length_bytes
+
+
+async def test_a_short_walk_that_has_just_ended_does_not_keep_a_tree_closed() -> None:
+    """The first files of a cold epoch start such a walk, and the next ten seconds of reads went to the leader."""
+    bucket = MemoryBucket(["data/set/cached"])
+    async with leasing(bucket.disk()) as (cluster, [holder]):
+        info, master = await cluster.status(f"{TOP}/cached"), cluster.master
+        master.block_master.registry.commit_block(holder.id, info.blockIds[0], "MEM", "MEM", 0, cluster.clock.ms)
+        await holder.read([info.path])
+        for number in range(32):
+            master.leases.read_cold(f"{TOP}/{number}")
+        await until(Site(bucket, cluster, holder).is_open, what="an open tree")
