@@ -117,13 +117,53 @@ def test_only_the_start_of_secure_mode_closes_the_folders_of_claims(installed: d
         assert "Job/alluxio-close-volumes" not in helm.render(values, existing | secure)
 
 
-@pytest.mark.parametrize("code", [0, 1])
-def test_an_uninstall_stops_unless_all_files_are_persisted(installed: dict[str, Manifest], code: int) -> None:
+@pytest.mark.parametrize(
+    ("workers", "failing", "outcome"),
+    [
+        pytest.param("serving", "", "persisted", id="a running release"),
+        pytest.param("serving", "job", "refused", id="a file cannot be persisted"),
+        pytest.param("serving", "info job", "refused", id="only the masters are down"),
+        pytest.param("starting", "job", "refused", id="only the workers are down"),
+        pytest.param("starting", "info job", "skipped", id="the masters have never started"),
+        pytest.param("pending", "info job", "skipped", id="no pod has been scheduled"),
+        pytest.param("unresolved", "info job", "refused", id="no name server"),
+        pytest.param("denied", "info job", "refused", id="a name server outside the cluster"),
+    ],
+)
+def test_an_uninstall_persists_all_files_unless_nothing_runs(
+    installed: dict[str, Manifest], workers: str, failing: str, outcome: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A refusal must keep the only copy of a file, but not a failed installation, which 0.3 could uninstall."""
     job = installed["Job/alluxio-uninstall"]
     assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete"
-    (script,) = pod_of(job)["containers"][0]["args"]
-    status, output = subprocess.getstatusoutput(f'alluxio() {{ echo "$@"; return {code}; }}; {script}')
-    assert status == code and "--type persist --src /" in output and ("--no-hooks" in output) == bool(code)
+    (container,) = pod_of(job)["containers"]
+    kubernetes, service, port = container["args"]
+    assert (service.partition(".")[0], port) == ("alluxio-worker", "29999")
+    errors = {
+        "pending": {f"{service}.": socket.EAI_NONAME},
+        "unresolved": {f"{service}.": socket.EAI_AGAIN},
+        "denied": dict.fromkeys((f"{service}.", f"{kubernetes}."), socket.EAI_NONAME),
+    }.get(workers, {})
+    commands, resolve_numbers = [], socket.getaddrinfo
+
+    def resolve(name: str, *rest: int) -> object:
+        if name in errors:
+            raise socket.gaierror(errors[name], "")
+        return resolve_numbers("127.0.0.1", *rest)
+
+    def call(words: list[str]) -> int:
+        commands.append(" ".join(words))
+        return int(words[1] in failing.split())
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    monkeypatch.setattr(subprocess, "call", call)
+    exec(container["command"][-1], script := {"__name__": "hook"})
+    with socket.socket() as worker:
+        worker.bind(("127.0.0.1", 0))
+        if workers == "serving":
+            worker.listen()
+        assert script["prepare"](kubernetes, service, worker.getsockname()[1]) == (outcome == "refused")
+    assert ("alluxio job submit --type persist --src /" in commands) == (outcome != "skipped")
 
 
 DELETED = dict.fromkeys(("masters.", "workers."), socket.EAI_NONAME)

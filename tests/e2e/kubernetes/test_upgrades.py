@@ -6,6 +6,7 @@ import json
 import re
 import shlex
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -123,6 +124,15 @@ class TestThreeMasters:
         uninstall(release)
         assert claims and release.node.kubectl("get", "persistentvolumeclaims", "-o", "name") == claims
         assert "root/last" in release.stored()
+
+
+def test_a_failed_installation_is_uninstalled(tmp_path: Path) -> None:
+    """Its masters end at their start, so no file can be persisted, and none has to be."""
+    with prepared(tmp_path) as release:
+        release.install(SMALL, {"master": INVALID}, wait=False)
+        release.node.wait_for_output("alluxio-master-0", "plenty")
+        eventually(lambda: release.node.status("alluxio-worker-0").get("phase") == "Running", "the worker's start")
+        uninstall(release)
 
 
 class TestAReleaseOfChart03WithAVolume:

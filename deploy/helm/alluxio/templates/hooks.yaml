@@ -25,10 +25,12 @@ metadata:
 spec:
   {{- include "alluxio.hookJob" (list . "uninstall") | nindent 2 }}
     spec:
-      {{- $advice := "Nothing was uninstalled. Correct this and try again, or add --no-hooks to give up unpersisted files." }}
-      {{- $script := printf "alluxio job submit --type persist --src / || { echo %q; exit 1; }" $advice }}
-      {{- $pod := include "alluxio.commandPod" (list . (list $script)) | fromYaml }}
-      {{- $_ := set (first $pod.containers) "command" (list "tini" "--" "sh" "-c") }}
+      {{- $workers := list . "worker" }}
+      {{- $port := (include "alluxio.ports" $workers | fromJson).rpc | int | toString }}
+      {{- $args := list (print "kubernetes.default.svc." .Values.clusterDomain) (include "alluxio.domain" $workers) $port }}
+      {{- $pod := include "alluxio.commandPod" (list . $args) | fromYaml }}
+      {{- $command := list "tini" "--" "python" "-I" "-c" (.Files.Get "files/before_uninstall.py") }}
+      {{- $_ := set (first $pod.containers) "command" $command }}
       {{- toYaml $pod | nindent 6 }}
 ---
 # `helm test` writes and reads files.
