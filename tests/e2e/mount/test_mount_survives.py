@@ -8,6 +8,7 @@ import errno
 import json
 import os
 import random
+import re
 import signal
 import socket
 import sys
@@ -450,6 +451,28 @@ def test_a_change_is_applied_once(cluster: Cluster, op: Op, body: bytes, names: 
             # Creating a file is a change that is not stored yet, so its writer gets an error later.
             lost = {"new"} if (op, until) == (Op.CREATE, SAVED) else set()
             assert {status.name for status in await fs.list_status(path)} == (names | taken_since) - lost
+
+    asyncio.run(check())
+
+
+def test_an_answered_part_of_a_listing_does_not_run_again(cluster: Cluster) -> None:
+    """The kernel may have the reply, and ask for more meanwhile. Its program would miss entries, or get them twice."""
+    names = [f"entry-{number}" for number in range(6)]
+    reply_bytes = 5 * (len(protocol.NO_ENTRY) + protocol.directory_entry_bytes(b"entry-0"))  # with `.` and `..`
+
+    async def check() -> None:
+        async with processes(cluster, "/listed") as (fs, next_process):
+            for name in names:
+                await fs.create_directory(f"/listed/{name}")
+            first = next_process()
+            (handle,) = NUMBER.unpack_from(await first.run(Op.OPENDIR, bytes(8), SAVED))
+            start = await first.run(Op.READDIRPLUS, protocol.TRANSFER_IN.pack(handle, 0, reply_bytes), SAVED)
+            await fs.delete(f"/listed/{names[0]}")
+            assert await next_process().take_over() == 0
+            third = next_process()
+            await third.requests.continuation.restore([], {})
+            rest = await third.run(Op.READDIRPLUS, protocol.TRANSFER_IN.pack(handle, 5, reply_bytes), SAVED)
+            assert re.findall(r"entry-\d", (start + rest).decode("latin-1")) == names
 
     asyncio.run(check())
 

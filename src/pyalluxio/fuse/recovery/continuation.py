@@ -49,10 +49,8 @@ CLEAN_UP_TIMEOUT_S = 5.0
 # Each process takes its ids of nodes and handles from a range of its own.
 IDS_PER_PROCESS = 1 << 40
 # A second run of these does no harm. At worst it counts a lookup twice, so that a node is never dropped.
-_READING = frozenset(
-    {Op.LOOKUP, Op.GETATTR, Op.READLINK, Op.READ, Op.STATFS, Op.GETXATTR, Op.LISTXATTR, Op.ACCESS, Op.READDIRPLUS}
-)
-_WITHOUT_HANDLE_CHANGES = _READING - {Op.READDIRPLUS}  # if they succeed
+# READDIRPLUS is a change: it moves the position of its handle, for which the kernel may have sent the next request.
+_READING = frozenset({Op.LOOKUP, Op.GETATTR, Op.READLINK, Op.READ, Op.STATFS, Op.GETXATTR, Op.LISTXATTR, Op.ACCESS})
 _WRITING = frozenset({Op.WRITE, Op.FALLOCATE})
 _NEEDING_CHANGES = _WRITING | {Op.FSYNC, Op.FLUSH}
 _OF_ATTRIBUTES = frozenset({Op.SETATTR, Op.SETXATTR, Op.REMOVEXATTR})
@@ -162,7 +160,7 @@ class Continuation:
     def save(self, request: Request, number: int, result: bytes) -> None:
         """Log what has changed, before a request gets this errno or result. Raises OSError."""
         op, unsaved = request.op, self._nodes.unsaved
-        if op in _WITHOUT_HANDLE_CHANGES and not number:
+        if op in _READING and not number:
             if unsaved:
                 self._log(_Record())
             return
@@ -172,7 +170,7 @@ class Continuation:
         self._note_handles(record, request, number, result)
         if op not in _READING and op not in protocol.WITHOUT_REPLY:
             record.reply = Reply(request.id, number, result)
-        elif not (unsaved or record.files or record.directories):
+        elif not (unsaved or record.files):
             return
         self._log(record)
 

@@ -3,7 +3,7 @@
 - A creation has an operation id made from the request, so the master answers its repetition as done.
 - A deletion is done if the name no longer has the node's file. A file that has taken the name since then stays.
 - A rename is done if the target has the node's file, and is only repeated if the source still has it.
-- A change of attributes, an open, a lock, an fsync and a close can simply run again.
+- A change of attributes, an open, a part of a listing, a lock, an fsync and a close can simply run again.
 - Any other change fails with EIO, rather than being applied twice.
 """
 
@@ -26,7 +26,7 @@ from pyalluxio.fuse.ops.names import existing_name
 
 CREATING = frozenset({Op.CREATE, Op.MKDIR})
 _HARMLESS = CREATING | {Op.OPEN, Op.OPENDIR, Op.RELEASE, Op.RELEASEDIR, Op.FLUSH, Op.FSYNC, Op.SETATTR}
-_HARMLESS |= protocol.LOCKING
+_HARMLESS |= {Op.READDIRPLUS, *protocol.LOCKING}
 # A second run of these fails by itself, with an errno that would blame the program.
 _FAILING = frozenset({Op.MKNOD, Op.SYMLINK, Op.SETXATTR, Op.REMOVEXATTR})
 _UNKNOWN = "The mount's process has ended during this call, which may or may not have taken effect."
