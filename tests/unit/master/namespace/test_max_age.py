@@ -623,6 +623,28 @@ async def test_a_tree_whose_listing_cannot_keep_up_is_listed_only_in_its_busy_pa
         assert await listed_for(paths[::100]) == ["LIST train/"] * 2, "the storage may be faster now"
 
 
+async def test_short_passes_over_a_part_of_a_folder_do_not_add_up_to_a_long_one(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """After an hour the folder counted as too large, and each of these reads waited for a HEAD."""
+    files = [f"flat/{number:06}" for number in range(5000)]
+    bucket = MemoryBucket(files)
+    async with bucket.disk().master() as master:
+        request = bucket._request
+
+        async def slowly(method: str, key: str) -> None:
+            master.clock.ms += 5000 * (method == "LIST")
+            await request(method, key)
+
+        monkeypatch.setattr(bucket, "_request", slowly)
+        for minute in range(12):
+            bucket.taken()
+            master.clock.ms += 60_000
+            for key in files[:300]:
+                await use(master, [f"/{key}"], 0)
+            assert minute < 3 or methods(bucket).total() < 30, minute
+
+
 async def test_a_busy_tree_leaves_out_a_folder_with_an_interval() -> None:
     files = [f"data/{number % 10}/{number}" for number in range(400)]
     bucket = MemoryBucket([*files, "data/frozen/f"])

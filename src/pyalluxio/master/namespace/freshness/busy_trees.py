@@ -100,7 +100,7 @@ class Tree(Account):
     use_count  distinct files that were used in this round; a little too low, since they are told apart by a hash
     due_s      when to look for pages that are about to expire
     listing_s  how long its pages have taken in this round; `last_listing_s` in the one before
-    pass_s     the same since the listing last reached its end
+    pass_s     the same since the current pass began
     """
 
     age_s: float = 0.0
@@ -222,6 +222,8 @@ class BusyTrees:
             return False
         tree.began_s, tree.credit, tree.spent, tree.use_count = now_s, tree.use_count, 0.0, 0
         tree.listing_s, tree.last_listing_s = 0.0, tree.listing_s
+        if tree.after is None:  # a thin page has ended the pass
+            tree.pass_s = 0.0
         tree.seen, tree.is_first_round = bytearray(_SEEN_BITS // 8), False
         return True
 
