@@ -6,6 +6,8 @@ import copy
 import runpy
 import socket
 import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -120,31 +122,40 @@ def test_only_the_start_of_secure_mode_closes_the_folders_of_claims(installed: d
 @pytest.mark.parametrize(
     ("workers", "failing", "outcome"),
     [
-        pytest.param("serving", "", "persisted", id="a running release"),
-        pytest.param("serving", "job", "refused", id="a file cannot be persisted"),
-        pytest.param("serving", "info job", "refused", id="only the masters are down"),
-        pytest.param("starting", "job", "refused", id="only the workers are down"),
-        pytest.param("starting", "info job", "skipped", id="the masters have never started"),
+        pytest.param("ready", "", "persisted", id="a running release"),
+        pytest.param("ready", "job", "refused", id="a file cannot be persisted"),
+        pytest.param("ready", "info job", "refused", id="the masters are down"),
+        pytest.param("restarted", "info job", "refused", id="a worker with blocks waits for them"),
+        pytest.param("crashed", "info job", "refused", id="a worker does not answer"),
+        pytest.param("pending", "job", "refused", id="the masters know of files whose workers are away"),
+        pytest.param("new", "info job", "skipped", id="the masters have never started"),
         pytest.param("pending", "info job", "skipped", id="no pod has been scheduled"),
         pytest.param("unresolved", "info job", "refused", id="no name server"),
         pytest.param("denied", "info job", "refused", id="a name server outside the cluster"),
     ],
 )
-def test_an_uninstall_persists_all_files_unless_nothing_runs(
+def test_an_uninstall_persists_all_files_unless_no_worker_has_any(
     installed: dict[str, Manifest], workers: str, failing: str, outcome: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A refusal must keep the only copy of a file, but not a failed installation, which 0.3 could uninstall."""
     job = installed["Job/alluxio-uninstall"]
     assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete"
     (container,) = pod_of(job)["containers"]
-    kubernetes, service, port = container["args"]
-    assert (service.partition(".")[0], port) == ("alluxio-worker", "29999")
+    kubernetes, service, url = container["args"]
+    assert (service.partition(".")[0], url) == ("alluxio-worker", "http://{}:30000/health/ready")
     errors = {
         "pending": {f"{service}.": socket.EAI_NONAME},
         "unresolved": {f"{service}.": socket.EAI_AGAIN},
         "denied": dict.fromkeys((f"{service}.", f"{kubernetes}."), socket.EAI_NONAME),
     }.get(workers, {})
     commands, resolve_numbers = [], socket.getaddrinfo
+
+    class Worker(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            if workers != "crashed":
+                self.send_response(200 if workers == "ready" else 503)
+                self.end_headers()
+                self.wfile.write(b'{"isNew": true}' if workers == "new" else b"{}")
 
     def resolve(name: str, *rest: int) -> object:
         if name in errors:
@@ -155,15 +166,26 @@ def test_an_uninstall_persists_all_files_unless_nothing_runs(
         commands.append(" ".join(words))
         return int(words[1] in failing.split())
 
-    monkeypatch.setattr(socket, "getaddrinfo", resolve)
-    monkeypatch.setattr(subprocess, "call", call)
     exec(container["command"][-1], script := {"__name__": "hook"})
-    with socket.socket() as worker:
-        worker.bind(("127.0.0.1", 0))
-        if workers == "serving":
-            worker.listen()
-        assert script["prepare"](kubernetes, service, worker.getsockname()[1]) == (outcome == "refused")
+    with HTTPServer(("127.0.0.1", 0), Worker) as worker:
+        threading.Thread(target=worker.serve_forever, args=[0.01], daemon=True).start()
+        monkeypatch.setattr(socket, "getaddrinfo", resolve)
+        monkeypatch.setattr(subprocess, "call", call)
+        code = script["prepare"](kubernetes, service, url.replace("30000", str(worker.server_port)))
+        worker.shutdown()
+    assert code == (outcome == "refused")
     assert ("alluxio job submit --type persist --src /" in commands) == (outcome != "skipped")
+
+
+@pytest.mark.parametrize("value", ["secure", "csi"])
+def test_an_upgrade_that_forgets_a_value_turns_neither_secure_mode_nor_volumes_off(value: str) -> None:
+    """Helm drops an earlier `--set`. The servers would trust every caller, or all mounts would end."""
+    existing, forgotten = helm.render(SECURE_CSI), copy.deepcopy(SECURE_CSI)
+    del forgotten[value]["enabled"]
+    with pytest.raises(Refused, match=f"{value}.enabled is not set, but the release has"):
+        helm.render(forgotten, existing)
+    assert helm.render(helm.merged(SECURE_CSI, {value: {"enabled": False}}), existing)
+    assert helm.render(forgotten, helm.render(forgotten))
 
 
 DELETED = dict.fromkeys(("masters.", "workers."), socket.EAI_NONAME)

@@ -28,7 +28,8 @@ properties:
 
 # TLS on every port, and only verified users.
 secure:
-  enabled: false
+  # Off unless true. Once it is on, an upgrade has to say true or false.
+  enabled: null
   # Existing Secrets with ca.crt, tls.crt and tls.key, such as cert-manager's. Without them the chart creates all.
   nodeSecret: ""
   proxySecret: ""
@@ -138,7 +139,8 @@ proxy:
 
 # The CSI driver: folders of the namespace as volumes of pods.
 csi:
-  enabled: false
+  # Off unless true. Once it is on, an upgrade has to say true or false.
+  enabled: null
   # The same in every volume, and different for each release in one Kubernetes.
   driverName: csi.pyalluxio
   kubeletDir: /var/lib/kubelet

@@ -23,10 +23,14 @@ LAG_MAX_ENTRIES = 10_000
 
 
 class Readiness(NamedTuple):
-    """Return whether a process does its part, and a sentence that says how or why not."""
+    """Return whether a process does its part, and a sentence that says how or why not.
+
+    is_new  a worker has never reached a master, so it has no data. The Helm chart asks that before an uninstall
+    """
 
     is_ready: bool
     sentence: str
+    is_new: bool = False
 
 
 def of_master(journal: JournalStatus, leader: str, *, is_serving: bool) -> Readiness:
@@ -55,7 +59,7 @@ def routes(read: Callable[[], Readiness]) -> list[BaseRoute]:
 
     async def ready(request: Request) -> Response:
         found = read()
-        body = {"isReady": found.is_ready, "reason": found.sentence}
+        body = {"isReady": found.is_ready, "reason": found.sentence} | ({"isNew": True} if found.is_new else {})
         return JSONResponse(body, 200 if found.is_ready else 503)
 
     return [Route("/health/live", live), Route("/health/ready", ready)]

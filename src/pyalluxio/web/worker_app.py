@@ -41,6 +41,7 @@ class WorkerPages(Struct):
 
     status       None until the worker has opened its directories and port
     waiting_for  what a starting worker waits for, one sentence
+    is_new       it waits for its first master, and has not created its directories
     pages        returns the web addresses of the masters by their RPC address
     own_calls    the handlers of actions
     """
@@ -50,6 +51,7 @@ class WorkerPages(Struct):
     name: str
     status: WorkerStatus | None = None
     waiting_for: str = "It is opening its directories."
+    is_new: bool = False
     own_calls: OwnCalls = field(default_factory=OwnCalls)
     tls: Tls | None = None
 
@@ -131,7 +133,7 @@ def build(source: WorkerPages, guard: Guard | None = None) -> Any:
 
     def readiness() -> health.Readiness:
         if source.status is None:
-            return health.Readiness(False, f"This worker is starting. {source.waiting_for}")
+            return health.Readiness(False, f"This worker is starting. {source.waiting_for}", source.is_new)
         if not source.status.reporting.is_registered:
             return health.Readiness(False, "This worker is not registered with a master; it is registering again.")
         return health.Readiness(True, "This worker serves blocks.")

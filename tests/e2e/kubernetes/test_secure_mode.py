@@ -26,7 +26,7 @@ def take_step(release: Release, number: int) -> None:
     page = (MANUAL / "kubernetes-security.md").read_text()
     (script,) = re.findall(rf"^\*\*{number}\. .*?```sh\n(.*?)```", page, re.DOTALL | re.MULTILINE)
     values = release.node.folder / "my-values.yaml"
-    values.write_text(json.dumps(release.values))
+    values.write_text(json.dumps({**release.values, "secure": {"enabled": True}}))
     script = re.sub(r"\bml\b", NAMESPACE, re.sub(r"(upgrade |instance=)alluxio", rf"\1{RELEASE}", script))
     script = script.replace("deploy/helm/alluxio", str(CHART)).replace(values.name, str(values))
     release.node.run("sh", "-ec", script, timeout_s=3 * TIMEOUT_S)

@@ -131,7 +131,7 @@ def test_a_failed_installation_is_uninstalled(tmp_path: Path) -> None:
     with prepared(tmp_path) as release:
         release.install(SMALL, {"master": INVALID}, wait=False)
         release.node.wait_for_output("alluxio-master-0", "plenty")
-        eventually(lambda: release.node.status("alluxio-worker-0").get("phase") == "Running", "the worker's start")
+        release.node.wait_for_output("alluxio-worker-0", "Waiting for a master")
         uninstall(release)
 
 

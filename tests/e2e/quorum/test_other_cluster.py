@@ -38,13 +38,33 @@ def other_cluster(folder: Path, address: str) -> Iterator[Cluster]:
                 server.kill()
 
 
-def readiness(served: Cluster) -> int:
+def readiness(served: Cluster) -> dict[str, object]:
     connection = http.client.HTTPConnection(
         cluster.HOST, int(served.worker.properties["alluxio.worker.web.port"]), timeout=30
     )
     with closing(connection):
         connection.request("GET", "/health/ready")
-        return connection.getresponse().status
+        return json.load(connection.getresponse())
+
+
+def test_only_a_worker_without_directories_calls_itself_new(tmp_path: Path) -> None:
+    """While the masters are down, `helm uninstall` deletes new workers without persisting anything."""
+
+    def is_new_without_a_master() -> bool:
+        waits = own.worker.log_text().count("Waiting for a master to load")
+        own.worker.spawn()
+        wait_until(lambda: own.worker.log_text().count("Waiting for a master to load") > waits, 60, "its wait")
+        answer = readiness(own)
+        own.worker.kill()
+        return answer.get("isNew", False)
+
+    with cluster.running(tmp_path) as own:
+        assert "isNew" not in readiness(own)
+        own.master.kill()
+        own.worker.kill()
+        assert not is_new_without_a_master()
+        own.worker.properties["alluxio.worker.tieredstore.level0.dirs.path"] = str(tmp_path / "unused")
+        assert is_new_without_a_master()
 
 
 def test_a_worker_keeps_to_its_cluster(tmp_path: Path) -> None:
@@ -56,7 +76,7 @@ def test_a_worker_keeps_to_its_cluster(tmp_path: Path) -> None:
         with other_cluster(tmp_path / "other", own.address) as other:
             (other.ufs / "f").write_bytes(b"not")
             wait_until(lambda: REFUSED in own.worker.log_text(), 60, "a refusal")
-            wait_until(lambda: readiness(own) == 503, 60, "the worker's own report that it is not ready")
+            wait_until(lambda: not readiness(own)["isReady"], 60, "the worker's own report that it is not ready")
             other.add_worker()
             assert json.loads(other.alluxio("info", "report").stdout)["liveWorkers"] == 1
             with other.file_system() as files:

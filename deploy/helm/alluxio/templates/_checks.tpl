@@ -2,7 +2,7 @@
 
 {{- define "alluxio.check" -}}
 {{- $problems := list -}}
-{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkPods" "alluxio.checkSecure" "alluxio.checkOfficialValues" "alluxio.checkName" "alluxio.checkClaims" "alluxio.checkStorageClass" -}}
+{{- range $check := list "alluxio.checkStorage" "alluxio.checkProperties" "alluxio.checkProcesses" "alluxio.checkPods" "alluxio.checkSecure" "alluxio.checkOfficialValues" "alluxio.checkName" "alluxio.checkForgottenValues" "alluxio.checkClaims" "alluxio.checkStorageClass" -}}
 {{- range splitList "\n" (include $check $) -}}
 {{- if trim . }}{{ $problems = append $problems (trim .) }}{{ end -}}
 {{- end -}}

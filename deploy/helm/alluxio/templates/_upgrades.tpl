@@ -143,3 +143,21 @@ The name {{ $name }} would replace the cluster by an empty one. Set fullnameOver
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/*
+Helm forgets the values that an upgrade does not repeat. These two have no default, so that only `false` turns them off:
+without the first the servers trust every caller, and without the second all mounts end.
+*/}}
+{{- define "alluxio.checkForgottenValues" -}}
+{{- if .Release.IsUpgrade }}
+{{- $name := include "alluxio.name" . }}
+{{- $steps := "Helm forgets values that an upgrade does not repeat. Add it to your file of values: true to keep that, or false to turn it off." }}
+{{- $client := (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-client")).data | default dict }}
+{{- if and (kindIs "invalid" (.Values.secure).enabled) (hasKey $client "ca.crt") }}
+secure.enabled is not set, but the release has secure mode. {{ $steps }}
+{{- end }}
+{{- if and (kindIs "invalid" (.Values.csi).enabled) (lookup "apps/v1" "DaemonSet" .Release.Namespace (print $name "-csi-mounter")) }}
+csi.enabled is not set, but the release has the CSI driver. {{ $steps }}
+{{- end }}
+{{- end }}
+{{- end }}

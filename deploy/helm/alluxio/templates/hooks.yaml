@@ -26,8 +26,9 @@ spec:
   {{- include "alluxio.hookJob" (list . "uninstall") | nindent 2 }}
     spec:
       {{- $workers := list . "worker" }}
-      {{- $port := (include "alluxio.ports" $workers | fromJson).rpc | int | toString }}
-      {{- $args := list (print "kubernetes.default.svc." .Values.clusterDomain) (include "alluxio.domain" $workers) $port }}
+      {{- $scheme := ternary "http" "https" (empty (include "alluxio.hasTls" $workers)) }}
+      {{- $url := printf "%s://{}:%d/health/ready" $scheme (int .Values.worker.ports.web) }}
+      {{- $args := list (print "kubernetes.default.svc." .Values.clusterDomain) (include "alluxio.domain" $workers) $url }}
       {{- $pod := include "alluxio.commandPod" (list . $args) | fromYaml }}
       {{- $command := list "tini" "--" "python" "-I" "-c" (.Files.Get "files/before_uninstall.py") }}
       {{- $_ := set (first $pod.containers) "command" $command }}

@@ -15,7 +15,7 @@ import logging
 import signal
 import time
 from collections.abc import Coroutine, Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import Any
 
@@ -63,7 +63,7 @@ from pyalluxio.wire.server.version_service import SERVICE as VERSION_SERVICE
 from pyalluxio.wire.server.version_service import ServiceVersionService
 from pyalluxio.worker.disk.disk import in_own_thread
 from pyalluxio.worker.disk.history_file import HistoryFile
-from pyalluxio.worker.disk.identity import Identity, Membership
+from pyalluxio.worker.disk.identity import Identity, Membership, are_missing
 from pyalluxio.worker.disk.local_blocks import LocalBlocks
 from pyalluxio.worker.disk.scrub import BackgroundScrub
 from pyalluxio.worker.disk.storage_check import StorageCheck
@@ -104,6 +104,7 @@ log = logging.getLogger(__name__)
 
 KEEP_TIMEOUT_S = 10.0
 ABANDONED_TIMEOUT_S = 10.0
+IS_NEW_TIMEOUT_S = 2.0
 REPORT_TIMEOUT_S = 15.0
 PERSIST_TIMEOUT_S = 60.0
 # A starting cluster has its leader within seconds; after a longer outage the masters are called less often.
@@ -381,7 +382,10 @@ async def _with_cluster_defaults(pages: WorkerPages, link: MasterLink) -> Config
     async def ask() -> None:
         found[:] = await link.cluster_defaults(conf.duration_ms("alluxio.user.master.polling.timeout") / 1000)
 
+    with suppress(OSError, ConfigurationError):  # a disk fails or hangs, or the masters name the directories
+        pages.is_new = await in_own_thread(are_missing, tier_directories(conf), timeout_s=IS_NEW_TIMEOUT_S)
     await _until_it_works(ask, "load the configuration of the cluster", pages)
+    pages.is_new = False
     return conf.with_cluster_defaults(found)
 
 

@@ -117,6 +117,15 @@ class Identity:
         return json.dumps(facts, indent=1)
 
 
+def are_missing(directories: Sequence[TierDirectory]) -> bool:
+    """Return whether no worker has created any of the directories yet. Raises OSError if a disk fails."""
+    for directory in directories:
+        with suppress(FileNotFoundError):
+            Path(directory.path).lstat()
+            return False
+    return True
+
+
 def _write(path: str, text: str) -> None:
     file = Path(path, IDENTITY_FILE)
     if not file.exists() or file.read_text() != text:
