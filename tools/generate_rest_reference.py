@@ -83,7 +83,7 @@ JSON_OF_WORKERS = {
 MONITORING = {
     "/health/live": ("200 while the process works", ""),
     "/health/ready": (
-        "200 while it is ready, else 503 with the reason, and with `isNew` from a worker that has never reached a master",
+        "200 while it is ready, else 503 with the reason; `isNew` if a worker has never reached a master",
         "",
     ),
     "/leader": ("Masters: 200 on the one that answers clients, else 503 with the address of the leader", ""),
