@@ -24,7 +24,7 @@ from pyalluxio.wire.blocks.read_frames import OPENS, PATH, REQUEST, WITH_STATUS
 from pyalluxio.wire.client.channel import Channel
 from tests.support import linearizability
 from tests.support.linearizability import Call
-from tests.support.waiting import pace
+from tests.support.waiting import pace, until_answered
 
 ABSENT, DENIED = "absent", "denied"
 REFUSALS = {Status.NOT_FOUND: ABSENT, Status.PERMISSION_DENIED: DENIED}
@@ -140,8 +140,15 @@ class LeasedHistory:
     async def prepare_pause(self, worker: Channel) -> None:
         """Open links in which questions can wait for a worker, so that it sees them first when it wakes."""
         self.unasked = worker
-        for link in [await worker.read_link() for _ in range(LINKS_BEFORE_PAUSE)]:
-            assert link is not None
+        links = []
+
+        async def has_all() -> bool:  # a client opens none for some seconds after a slow or failed attempt
+            while len(links) < LINKS_BEFORE_PAUSE and (link := await worker.read_link()):
+                links.append(link)
+            return len(links) == LINKS_BEFORE_PAUSE
+
+        await until_answered(has_all, 90, "links to the worker")
+        for link in links:
             link.release()
 
     # --- writers ----------------------------------------------------------------------------------------------------
