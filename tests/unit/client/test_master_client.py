@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from typing import Any
 
 import grpc
@@ -11,7 +12,7 @@ import pytest
 from pyalluxio.client.masters import master_client
 from pyalluxio.client.masters.leader import LeaderFinder
 from pyalluxio.client.masters.master_client import FILES, MasterClient
-from pyalluxio.errors import AlluxioError, Cancelled, NotLeader
+from pyalluxio.errors import AlluxioError, Cancelled, NotLeader, Unavailable, Unimplemented
 from pyalluxio.retry import RetryPolicy
 from pyalluxio.wire.client.channel import Channel, ChannelOptions
 from pyalluxio.wire.gen import file_system_master_pb2 as pb
@@ -74,6 +75,30 @@ async def test_a_new_leader_is_called_while_the_old_channel_still_hangs(opened: 
         channel.may_end.set()
     await client.close()
     assert all(channel.has_ended for channel in opened.values()), "a closed client leaves no connection behind"
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+async def test_a_single_official_master_is_awaited_until_it_leads(
+    opened: dict[str, SlowToHangUp], monkeypatch: pytest.MonkeyPatch, is_known: bool
+) -> None:
+    """It starts as a standby without methods. Only the same answer of a leader means that a method is unknown."""
+    standby_answers = iter(range(12))
+
+    async def leads(address: str) -> None:
+        if next(standby_answers, None) is not None:
+            raise Unavailable("GetServiceVersion is not supported on standby master")
+
+    async def unary(*_: Any, **__: Any) -> Any:
+        if next(standby_answers, None) is not None or not is_known:
+            raise Unimplemented("Method not found")
+        return pb.ExistsPResponse(exists=True)
+
+    monkeypatch.setattr(SlowToHangUp, "unary", unary)
+    client = MasterClient(LeaderFinder(["m1:1"], leads), ChannelOptions(), RetryPolicy(1, 1, 60_000))
+    with nullcontext() if is_known else pytest.raises(Unimplemented):
+        assert (await client.call(EXISTS, REQUEST)).exists
+    opened["m1:1"].may_end.set()
+    await client.close()
 
 
 async def test_a_client_closed_during_a_change_of_the_leader(opened: dict[str, SlowToHangUp]) -> None:

@@ -120,6 +120,7 @@ class LeaderFinder:
         self._chance = chance or JITTER
         self.is_only_one = len(self.addresses) == 1  # as far as is known
         self._leader: str | None = self.addresses[0] if self.is_only_one else None
+        self.refusal: AlluxioError | None = None  # why the only master, which is called anyway, does not lead
         self._round: asyncio.Future[str] | None = None
         self._asked: dict[str, asyncio.Future[ClusterInfo | None]] = {}
         self._grace_s = FIRST_GRACE_S
@@ -201,8 +202,11 @@ class LeaderFinder:
             no_master_answered = all(map(is_unreachable, answers.values()))
             others = self._known.beyond(answers, no_master_answered=no_master_answered)
             found = await ask(others, answers) if others else None
+        self.refusal = None
         if found is None and self.is_only_one:
             found = self.addresses[0]
+            if (answer := answers.get(found)) and answer.status is Status.UNAVAILABLE and not is_unreachable(answer):
+                self.refusal = _no_leader(self.addresses, answers)
         if found is None:
             raise _no_leader(self.addresses, answers)
         self.is_only_one = self.is_only_one and found in self.addresses

@@ -266,6 +266,8 @@ class MasterClient:
 
     async def _wait_or_raise(self, retry: Retry, search: Search, error: AlluxioError, address: str | None) -> None:
         search.looks()
+        if error.status is Status.UNIMPLEMENTED:  # an official master knows no methods until it leads
+            error = self.finder.refusal or error
         delay_s = retry.delay_s(error, unreachable=is_unreachable(error))
         if delay_s is None:
             if error.status is not Status.UNAVAILABLE or retry.attempts == 1:
