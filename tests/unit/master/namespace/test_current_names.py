@@ -67,13 +67,14 @@ async def test_a_rename_shows_the_version_that_it_has_moved(request_: str) -> No
         assert (await master.status("/d/new")).length == bucket.objects["d/new"].length_bytes != old.length
 
 
+@pytest.mark.parametrize("without_ids", [False, True])
 @pytest.mark.parametrize("age", ["1min", "immutable"])
-async def test_a_folder_is_emptied_with_one_request_for_each_file(age: str) -> None:
+async def test_a_folder_is_emptied_with_one_request_for_each_file(age: str, without_ids: bool) -> None:
     """`rm -r` on a mount deletes file by file. S3 bills each listing, and deletions are free."""
     bucket = MemoryBucket(["top/other", *(f"top/d/{number}" for number in range(50))])
     async with bucket.disk(**{MAX_AGE: age}).master() as master:
         await master.names("/top")
-        files = await master.names("/top/d")
+        files = await master.names("/top/d", withoutIds=without_ids)
         bucket.taken()
         for path in files:
             await master.delete(path)
@@ -90,6 +91,21 @@ async def test_a_folder_stays_when_its_last_files_leave_at_once() -> None:
         await master.names("/", recursive=True)
         await asyncio.gather(master.delete("/d/0"), master.delete("/d/1"), master.rename("/d/2", "/moved"))
         assert sorted(bucket.objects) == ["d/", "moved"]
+
+
+@pytest.mark.parametrize("how", ["deleted", "at once", "expired"])
+async def test_a_page_keeps_no_folder_whose_last_file_is_gone(how: str) -> None:
+    """The page still lists that file."""
+    bucket = MemoryBucket(["d/a", "d/b"])
+    async with bucket.disk().master() as master:
+        await master.names("/d", withoutIds=True)
+        if how == "expired":
+            bucket.remove("d/b")
+            master.clock.ms += 60_000
+        elif how == "deleted":
+            await master.delete("/d/b")
+        await asyncio.gather(*map(master.delete, ["/d/a", "/d/b"] if how == "at once" else ["/d/a"]))
+        assert list(bucket.objects) == ["d/"]
 
 
 async def test_only_a_file_that_the_bucket_has_lately_shown_keeps_its_folder() -> None:

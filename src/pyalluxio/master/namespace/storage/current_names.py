@@ -10,9 +10,9 @@ condition, or deleted after its copy is always decided by the bucket.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from itertools import islice
+from itertools import chain, islice
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
@@ -28,12 +28,17 @@ EXAMINED_MAX = 64
 
 
 class CurrentNames:
-    """is_young  whether the storage's last answer about a path still counts; set by the owner of that evidence"""
+    """The owner of the storage's answers sets two functions:
+
+    is_young      whether the last answer about a path still counts
+    listed_after  the files after a path in its directory, as far as one kept page that still counts shows them
+    """
 
     def __init__(self, view: Callable[[], AbstractContextManager[ReadContext]], locks: PathLocks) -> None:
         self._view = view
         self._locks = locks
         self.is_young: Callable[[ReadContext, str], bool] = lambda context, path: False
+        self.listed_after: Callable[[ReadContext, str], Iterable[str]] = lambda context, path: ()
 
     def is_current(self, path: str) -> bool:
         """Return whether the storage has at a path what the namespace shows there: a file, a directory or nothing."""
@@ -44,20 +49,26 @@ class CurrentNames:
                 return False
             return (inode is None or _is_stored(inode)) and self.is_young(context, path)
 
-    def has_stored_file(self, directory: str) -> bool:
-        """Return whether the object of a file keeps a directory in its bucket; call it after deleting another one.
+    def has_stored_sibling(self, removed: str) -> bool:
+        """Return whether the object of another file keeps the directory of a path that has just left its bucket.
 
         A locked file does not count. Otherwise the deletions of the last two files could each rely on the other.
         """
+        directory = paths.parent(removed)
         with self._view() as context:
             top, mounts = inode_at(context.tx, directory), context.mounts
-            return top is not None and any(
-                not inode.is_directory
-                and _is_stored(inode)
-                and not (paths.is_temporary(path) or self._locks.is_held(path))
-                and mounts.mount_of(path) == mounts.mount_of(directory)
-                and self.is_young(context, path)
+            if top is None:
+                return False
+            loaded = (
+                path
                 for path, inode in islice(children_first(context.tx, top, directory), EXAMINED_MAX)
+                if not inode.is_directory and _is_stored(inode) and self.is_young(context, path)
+            )
+            listed = islice(self.listed_after(context, removed), EXAMINED_MAX)
+            return any(
+                not (paths.is_temporary(path) or self._locks.is_held(path))
+                and mounts.mount_of(path) == mounts.mount_of(directory)
+                for path in chain(loaded, (path for path in listed if inode_at(context.tx, path) is None))
             )
 
 

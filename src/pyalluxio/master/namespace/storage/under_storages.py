@@ -293,7 +293,7 @@ class UnderStorages:
 
     async def _keep_parent(self, ufs: ObjectUfs, path: str, ufs_path: str) -> None:
         """Keep the directory that has just lost a path in its bucket."""
-        if not self._names.has_stored_file(paths.parent(path)):
+        if not self._names.has_stored_sibling(path):
             await ufs.keep_parent(ufs_path)
 
     async def _with_parents(

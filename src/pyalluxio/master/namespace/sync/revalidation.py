@@ -11,7 +11,7 @@ import asyncio
 import logging
 import math
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Collection, Hashable
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
@@ -297,6 +297,16 @@ class Revalidation:
         if self.ages_at(context, path, Wanted())[0].is_interval and _subject_of(context, path).inode is None:
             return False
         return not self.is_due(context, path, Wanted(), Descendants.NONE)
+
+    def listed_after(self, context: ReadContext, path: str) -> Iterator[str]:
+        """Yield the files after a path in its directory that one page shows, if it is young enough for their lookups."""
+        directory, name = paths.parent(path), paths.name(path)
+        ages, top = self.ages_at(context, directory, Wanted())
+        since_s = self._times.since_s(directory, Descendants.ONE, self.now_s() - ages.known_s)
+        if (segment := self._times.segment(directory, top, name, since_s, is_compared=False)) is not None:
+            for child in self._times.existing(segment, directory, name):
+                if not child.endswith("/"):
+                    yield paths.join(directory, child)
 
     def _status_since_s(self, subject: _Subject, path: str, ages: Ages, now_s: float) -> float:
         age_s = ages.known_s if subject.inode is not None and subject.path == path else ages.listing_s

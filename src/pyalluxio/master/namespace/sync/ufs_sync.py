@@ -127,6 +127,7 @@ class Metadata:
         master.pipeline.on_own_entries = self._committed
         master.pipeline.on_other_entry = self._applied
         master.current_names.is_young = self.revalidation.is_young
+        master.current_names.listed_after = self.revalidation.listed_after
 
     def reset(self) -> None:
         """Forget all findings at the begin of a term, since other masters may have led meanwhile.
