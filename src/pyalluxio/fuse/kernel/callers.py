@@ -136,6 +136,8 @@ def _has_ended(pid: int) -> bool:
         os.kill(pid, 0)  # with `hidepid`, /proc lacks living processes, too
     except OSError as error:
         return isinstance(error, ProcessLookupError)
+    except OverflowError:  # no process has such an id
+        return True
     return False
 
 
