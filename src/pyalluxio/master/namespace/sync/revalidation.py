@@ -299,7 +299,7 @@ class Revalidation:
         return not self.is_due(context, path, Wanted(), Descendants.NONE)
 
     def listed_after(self, context: ReadContext, path: str) -> Iterator[str]:
-        """Yield the files after a path in its directory that one page shows, if it is young enough for their lookups."""
+        """Yield the files after a path in its directory that one page shows, if it is young enough for a lookup."""
         directory, name = paths.parent(path), paths.name(path)
         ages, top = self.ages_at(context, directory, Wanted())
         since_s = self._times.since_s(directory, Descendants.ONE, self.now_s() - ages.known_s)
