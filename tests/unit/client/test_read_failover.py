@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from pyalluxio.errors import InvalidArgument, OutOfRange, Unavailable
+from pyalluxio.errors import AlluxioError, InvalidArgument, OutOfRange, StorageUnavailable, Unavailable
 from pyalluxio.wire.gen import block_worker_pb2
 from tests.support.client.files import DATA, write
 from tests.support.client.small_cluster import BLOCK, CHUNK, SmallCluster, SmallWorker, small_cluster
@@ -86,6 +86,22 @@ async def test_a_short_replica_does_not_hide_a_whole_one(read: Read) -> None:
             with pytest.raises(OutOfRange, match="ended at byte 100"):
                 await read(file)
         assert [len(worker.reads) for worker in cluster.workers] == [1, 1], "waiting would not help"
+
+
+@every_way
+async def test_an_outage_is_not_reported_as_a_deletion(read: Read, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker takes a forgotten file for deleted. Only the master can tell, and here it cannot load the file again."""
+
+    async def get_status(*_: object) -> None:
+        raise StorageUnavailable("The bucket does not answer.")
+
+    async with replicated() as cluster, await cluster.fs.open_file("/f") as file:
+        monkeypatch.setattr(cluster.fs.context.master, "get_status", get_status)
+        for worker in cluster.workers:
+            worker.read_errors = [OutOfRange("It was deleted or replaced after it was opened.")]
+        with pytest.raises(AlluxioError, match="Cannot read /f: .*The bucket does not answer") as failure:
+            await read(file)
+        assert not isinstance(failure.value, OutOfRange) and all(worker.reads for worker in cluster.workers)
 
 
 @every_way

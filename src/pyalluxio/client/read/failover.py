@@ -45,9 +45,10 @@ class Sources(ABC):
         """Close a source that has not failed."""
         await source.close()
 
-    async def check_version(self, error: AlluxioError, block: BlockInfo) -> BlockInfo:
+    async def check_version(self, error: AlluxioError, block: BlockInfo, *, is_last: bool) -> BlockInfo:
         """Raise a better error than that of a source whose block ended early, if the file has changed.
 
+        is_last   no other place stores the block, so the read ends with this error
         Returns:  the block as it is now. It has another id if the master had forgotten the file.
         """
         return block
@@ -207,7 +208,8 @@ class BlockRead:
         if isinstance(error, LoginRefused):  # every worker asks the same master
             raise error
         if source is not None and error.status is Status.OUT_OF_RANGE:
-            before, self.block = self.block, await sources.check_version(error, self.block)
+            before, is_last = self.block, not sources.has_other_replica(self.block, source)
+            self.block = await sources.check_version(error, before, is_last=is_last)
             if self.block.block_id != before.block_id:
                 return
         step = after_failure(

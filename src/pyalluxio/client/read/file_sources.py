@@ -438,8 +438,11 @@ class FileSources(Sources):
         await self._refresh()
         await self._context.workers(fresh=True)
 
-    async def check_version(self, error: AlluxioError, block: BlockInfo) -> BlockInfo:
-        await self._explain(error, sync_interval_ms=0)
+    async def check_version(self, error: AlluxioError, block: BlockInfo, *, is_last: bool) -> BlockInfo:
+        failure = await self._explain(error, sync_interval_ms=0)
+        # To a worker, a file that the master has forgotten looks deleted. An outage must not be reported as that.
+        if is_last and failure is not None and failure.status in _RETRYABLE:
+            raise self._with_path(failure) from error
         return self.block_at(block.offset)
 
     def _with_path(self, error: AlluxioError) -> AlluxioError:
@@ -458,14 +461,15 @@ class FileSources(Sources):
         age_s = self._context.clock() - self._status_at_s
         return self.status.persistence_state == "LOST" and age_s < LOST_BELIEVED_S
 
-    async def _explain(self, error: AlluxioError, sync_interval_ms: int | None = None) -> None:
-        """Raise the reason why a worker did not have the opened file, if the master knows it."""
+    async def _explain(self, error: AlluxioError, sync_interval_ms: int | None = None) -> AlluxioError | None:
+        """Raise the reason why a worker did not have the opened file, if the master knows it; return why it failed."""
         try:
             await self._refresh(sync_interval_ms)
         except (OutOfRange, NotFound) as cause:
             raise cause from error
-        except AlluxioError:
-            return  # without the master, the worker's error has to do
+        except AlluxioError as failure:
+            return failure
+        return None
 
     async def _refresh(self, sync_interval_ms: int | None = None) -> None:
         """Ask the master where the blocks are now.
