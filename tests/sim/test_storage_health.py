@@ -77,6 +77,21 @@ def test_only_the_first_call_waits_for_a_silent_storage() -> None:
     run(main())
 
 
+def test_a_wait_ends_although_its_last_moment_is_too_short_for_a_timer() -> None:
+    """The call would spin on the event loop."""
+
+    async def main() -> None:
+        storage = Storage()
+        storage.is_silent = True
+        await seconds_to_fail(storage.ask)
+        await asyncio.sleep(WAIT_S)
+        began_s = now_s() - LATE_WAIT_S + 1e-12
+        assert await seconds_to_fail(lambda: storage.health.insist(storage.ask, began_s)) < 0.01
+        await storage.health.close()
+
+    run(main())
+
+
 def test_retries_do_not_multiply_the_wait() -> None:
     """boto3 sends a request five times."""
 

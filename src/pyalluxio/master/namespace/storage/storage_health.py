@@ -29,6 +29,7 @@ SILENCE_S = 3.0  # a probe without a reply for this long has failed, unless the 
 PROBES_MAX = 8  # unanswered ones that still wait: a very slow storage answers them late
 # The wait of a call late in an outage. It is short, so that retries of programs do not multiply the full wait.
 LATE_WAIT_S = 3.0
+_TIMER_STEP_S = 0.001  # a shorter wait ends at once, before the clock has moved
 _RETRIES = RetryPolicy.endless(100, 1_000)
 
 
@@ -119,7 +120,7 @@ class StorageHealth:
             except StorageFailed as error:
                 failures += 1
                 left_s = self._deadline_s(began_s) - now_s()
-                if left_s <= 0 or not error.may_pass:
+                if left_s < _TIMER_STEP_S or not error.may_pass:
                     raise
             if self.is_away:
                 with suppress(TimeoutError):
