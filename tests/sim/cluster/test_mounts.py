@@ -21,8 +21,8 @@ SEEDS_MAX = 60
 _add, _note_stored = Log.add, Log.note_stored
 
 
-def _due_at_once(log: Log, offset: int, count: int, now_s: float) -> None:
-    _add(log, offset, count, now_s - logs.DELAY_S)
+def _due_at_once(log: Log, offset: int, count: int, now_s: float, **options: bool) -> None:
+    _add(log, offset, count, now_s - logs.DELAY_S, **options)
 
 
 def _never_overtaken(log: Log, latest: Version, last_bytes: bytes) -> None:
