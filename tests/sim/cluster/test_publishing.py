@@ -25,6 +25,7 @@ from pyalluxio.ufs import ConditionFailed
 from pyalluxio.ufs.reserved_paths import CHECKSUMS_SUFFIX, CONFLICTS_FOLDER, overflowed_block_of
 from pyalluxio.worker.ufs import publishing
 from tests.sim.cluster import bucket
+from tests.sim.cluster.checker import ADOPTED
 from tests.sim.cluster.cluster import Cluster
 from tests.sim.cluster.faults import PERIODIC
 from tests.sim.cluster.history import Content
@@ -134,6 +135,32 @@ def test_an_object_whose_reply_was_lost_does_not_come_back(fate: str, fails_over
             cluster.kill_leader()
         await until(lambda: cluster.bucket.content(KEY) == expected)
         assert (await admin.fs.exists(PATH), cluster.conflicts()) == (expected is not None, [])
+
+    Scripted(script).run()
+
+
+def test_one_object_settles_only_one_of_two_equal_attempts() -> None:
+    """Both counted as over, so the object of the late one was loaded without the permissions of its writer."""
+
+    async def script(cluster: Scripted, admin: Client) -> None:
+        data, held = cluster.new_version(1000), []
+
+        async def upload(effect: Callable[[], object]) -> None:
+            held.append(effect)
+            if len(held) == 2:
+                held[0]()
+            raise UfsError("The bucket does not answer in time.")
+
+        with changed((cluster.bucket, "upload", upload)):
+            while len(held) < 2:
+                change = cluster.history.begin(PATH, "CACHE_THROUGH", Content(data, True))
+                with suppress(AlluxioError), admin.making(change):
+                    await admin.fs.write_bytes(PATH, data, write_type="CACHE_THROUGH")
+        assert await admin.fs.read_bytes(PATH) == data
+        await admin.delete(PATH)
+        held[1]()
+        await asyncio.sleep(sum(reconciler.PAUSES_S))
+        assert cluster.checker.seen[ADOPTED] == 2
 
     Scripted(script).run()
 

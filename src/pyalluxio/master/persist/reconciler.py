@@ -188,7 +188,9 @@ class Reconciler:
             each.due_s = now_s() + PAUSES_S[each.look_count if each.look_count < len(PAUSES_S) else 0]
         while left:
             decisions = [(each, *self._decide(each, what, found)) for each, what in left.items()]
-            for each, step, then in sorted(decisions, key=lambda decision: decision[1].value):
+            # An object is that of the attempt which counts as stored. An equal one may still arrive, and stays open.
+            decisions.sort(key=lambda decision: (decision[1].value, decision[0].state is not State.STORED))
+            for each, step, then in decisions:
                 await self._take_step(each, step, then, found, lock)
                 del left[each]
                 if step is Step.DELETE:
