@@ -26,6 +26,7 @@ def test_every_key_comes_once_in_order_and_no_process_grows(tmp_path: Path) -> N
     folders = [Folder("b/flat", half, 10, per_directory=half), Folder("b/tree", half, 10, per_directory=700)]
     with generated_bucket(folders) as bucket:
         options = {f"{root}.ufs": bucket.address} | {f"{root}.option.{key}": one for key, one in bucket.options.items()}
+        options["alluxio.master.ufs.listing.cache.size"] = "32MB"  # a quarter of all pages, so that its bound shows
         with (
             cluster.running(tmp_path, workers=0, master=options) as servers,
             proxy.running(tmp_path / "proxy", servers.client) as endpoint,
