@@ -45,7 +45,7 @@ soak-catch-up: ## masters that missed 200,000 changes, or lost their disk, catch
 soak-backup: ## 10,000 files of all kinds from an official master to ours and back, by backups (needs Java)
 	PYALLUXIO_BACKUP_FILES=10000 CI=1 bin/test --timeout 0 tests/e2e/official/test_backup.py
 
-bench: ## all tables of the manual; peers that are not installed are left out (docs/internals/benchmarks.md)
+bench: ## the manual's tables, but for two runs of hours; peers that are not installed are left out (docs/internals/benchmarks.md)
 	sh tests/peer/fetch.sh .peer/jars
 	$(PYTHON) -m bench all
 

@@ -55,7 +55,8 @@ def main(words: list[str]) -> int:
         return 0
     if options.name == "all":  # each in its own process, so that none inherits the heap or the failure of another
         flags = [word for word in words if word != "all"]
-        failed = [name for name in known if subprocess.call([sys.executable, "-m", "bench", name, *flags])]
+        names = [name for name, each in known.items() if not each.is_long or options.scale < 1]
+        failed = [name for name in names if subprocess.call([sys.executable, "-m", "bench", name, *flags])]
         print(f"Failed: {', '.join(failed) or 'none'}.")
         return int(bool(failed))
 

@@ -74,6 +74,7 @@ class Benchmark:
     measure   takes a site, a way, and the name of a load if there are `loads`; its docstring states the method
     warms_up  a round with the number 0 comes first, and does not count
     is_fresh  each call gets a new site, with empty caches; otherwise all calls share one
+    is_long   it takes an hour or more, so `all` runs it only at a smaller scale
     derive    yields further cells at the end, such as ratios between ways
     """
 
@@ -83,6 +84,7 @@ class Benchmark:
     rounds: int = 1
     warms_up: bool = False
     is_fresh: bool = False
+    is_long: bool = False
     derive: Callable[[Tables], Iterable[Cell]] = lambda tables: ()
 
     @property

@@ -74,7 +74,7 @@ def disk_bytes(folder: Path) -> int:
     return total
 
 
-@benchmark({"ours": Way("pyalluxio", small_cache)}, is_fresh=True)
+@benchmark({"ours": Way("pyalluxio", small_cache)}, is_fresh=True, is_long=True)
 def long_run(site: Site, way: Way) -> Iterator[Cell]:
     """The sizes of a master while 20 million keys are listed, and a million read through a cache of 100,000 files."""
     way.start(site)

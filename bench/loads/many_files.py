@@ -243,7 +243,7 @@ def hits(caches: Sequence[FullCache], load: str) -> Iterator[Cell]:
         yield from cache.fail_over(paths, load)
 
 
-@benchmark({"ours": Way("pyalluxio", full_caches)}, loads=("immutable", "default"))
+@benchmark({"ours": Way("pyalluxio", full_caches)}, loads=("immutable", "default"), is_long=True)
 def many_files(site: Site, way: Way, load: str) -> Iterator[Cell]:
     """Hits, a worker's start and a fail-over with 100,000 and with 3 million cached files.
 
