@@ -168,7 +168,10 @@ class SimDisk:
             self.image = image
             self.synced_index = self.log.last_index
             return
-        left = self.rng.choice([self.synced_index, self.rng.randint(self.synced_index, self.log.last_index)])
+        cut = self.rng.randint(self.synced_index, self.log.last_index)
+        if self.log.last_index - self.synced_index > 1:  # such tails are rare, so half of them are torn
+            cut = min(max(cut, self.synced_index + 1), self.log.last_index - 1)
+        left = self.rng.choice([self.synced_index, cut])
         if left < self.log.last_index:
             self._witness.count("unsynced tail lost")
             if left > self.synced_index:
