@@ -62,6 +62,7 @@ class Faults:
         self._ambushes: list[tuple[int, Callable[[str, SimCall], None]]] = []  # with the messages that may pass first
         self._foreign: dict[str, Change] = {}  # by key: objects of the other program that are in the bucket
         self._over_s = 0.0
+        self.master_is_full_until_s = float("-inf")
         cluster.rpc.on_send = self._on_send
 
     async def run(self) -> None:
@@ -85,11 +86,13 @@ class Faults:
 
     def _for_a_while(
         self, what: str, owner: object, name: str, value: object, usual: object, stretch: float = 1
-    ) -> None:
+    ) -> float:
+        """Set an attribute, and return when it gets its usual value again."""
         seconds = self._duration_s(stretch)
         self._cluster.trace("fault", f"{what} for {seconds:.2f} s")
         setattr(owner, name, value)
         self._cluster.after(seconds, setattr, owner, name, usual)
+        return self._cluster.now_s + seconds
 
     def _duration_s(self, stretch: float = 1) -> float:
         seconds = self._rng.random() * self._rng.choice([0.3, 1.5, 4.0]) * stretch
@@ -203,7 +206,8 @@ class Faults:
         """Another program takes the space of a worker's disk, or a master's disk is full."""
         if self._rng.random() < 0.2:
             member = self._rng.choice(list(self._cluster.members.values()))
-            self._for_a_while(f"the disk of {member.id} is full", member.disk, "is_full", True, False)
+            ends_s = self._for_a_while(f"the disk of {member.id} is full", member.disk, "is_full", True, False)
+            self.master_is_full_until_s = max(self.master_is_full_until_s, ends_s)
             return
         worker = self._worker()
         room_bytes = worker.disk.used_bytes() + self._rng.choice([0, 0, 50_000, 400_000])

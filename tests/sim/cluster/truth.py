@@ -111,7 +111,8 @@ class Truth:
     def possible(self, key: str, began_s: float, age_s: float) -> set[bytes | None]:
         """Return the contents on which a call may have based its answer about a key; None stands for no object."""
         cluster = self._cluster
-        is_answering = cluster.bucket.troubled_s < began_s - RECOVERY_S
+        # A master with a full disk cannot record what the bucket says, and answers as during an outage.
+        is_answering = max(cluster.bucket.troubled_s, cluster.faults.master_is_full_until_s) < began_s - RECOVERY_S
         cluster.count(YOUNG if is_answering else ONCE_TRUE)
         # The cluster has not existed before the time 0.
         return set(self._since(key, max(0.0, began_s - age_s) if is_answering else 0.0))
