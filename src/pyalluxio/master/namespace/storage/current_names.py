@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from itertools import chain, islice
+from itertools import islice
 
 from pyalluxio import path as paths
 from pyalluxio.errors import InvalidPath
@@ -22,6 +22,7 @@ from pyalluxio.master.ops.context import ReadContext
 from pyalluxio.master.ops.forget_vanished import is_under_way
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import children_first, inode_at, lookup
+from pyalluxio.master.state.tx import EDGES
 
 # Paths below a directory among which a stored file is sought. Parallel deletions have locked the first ones.
 EXAMINED_MAX = 64
@@ -57,19 +58,19 @@ class CurrentNames:
         directory = paths.parent(removed)
         with self._view() as context:
             top, mounts = inode_at(context.tx, directory), context.mounts
+
+            def counts(path: str) -> bool:
+                is_settled = not (paths.is_temporary(path) or self._locks.is_held(path))
+                return is_settled and mounts.mount_of(path) == mounts.mount_of(directory)
+
             if top is None:
                 return False
-            loaded = (
-                path
-                for path, inode in islice(children_first(context.tx, top, directory), EXAMINED_MAX)
-                if not inode.is_directory and _is_stored(inode) and self.is_young(context, path)
-            )
+            loaded = islice(children_first(context.tx, top, directory), EXAMINED_MAX)
             listed = islice(self.listed_after(context, removed), EXAMINED_MAX)
             return any(
-                not (paths.is_temporary(path) or self._locks.is_held(path))
-                and mounts.mount_of(path) == mounts.mount_of(directory)
-                for path in chain(loaded, (path for path in listed if inode_at(context.tx, path) is None))
-            )
+                not inode.is_directory and _is_stored(inode) and counts(path) and self.is_young(context, path)
+                for path, inode in loaded
+            ) or any(counts(path) and context.tx.get(EDGES, (top.id, paths.name(path))) is None for path in listed)
 
 
 def _is_stored(inode: Inode) -> bool:
