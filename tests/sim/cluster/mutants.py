@@ -31,6 +31,7 @@ from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.ops import conflicts, delete, lost_files, older_version, rename
 from pyalluxio.master.persist.publications import Publications
 from pyalluxio.master.state.inode_tree import inode as inode_of
+from pyalluxio.master.state.tx import INTENTS
 from pyalluxio.ufs import ABSENT, Condition
 from pyalluxio.ufs.objects.object_store import ObjectUfs
 from pyalluxio.wire.gen.file_system_master_pb2 import ASYNC_THROUGH
@@ -214,7 +215,18 @@ def older_version_deleted_early() -> list[Change]:
     return [(older_version, "kept_for", lambda replaced, new: "")]
 
 
-@mutant(f"{LEFT_IN_BUCKET}|is persisted and has|does not find", "ambush_process", "kill_some_master")
+class Interrupted(Cluster):
+    """A leader dies whenever the bucket changes under an open intent, which chance alone hardly ever brings about."""
+
+    def object_changed(self, key: str) -> None:
+        super().object_changed(key)
+        if (master := self.serving_master()) is not None:
+            with master.committed_state() as state:
+                if any(True for _ in state.scan(INTENTS)):
+                    self.after(0.0, self.faults.kill, self.leader().process)
+
+
+@mutant(f"{LEFT_IN_BUCKET}|is persisted and has|does not find", run=Interrupted)
 def intent_not_completed() -> list[Change]:
     """A new leader drops the changes that its predecessor has begun in the bucket."""
     return [(WholeChanges, "_resume", WholeChanges._forget)]
