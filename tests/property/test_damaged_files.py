@@ -205,6 +205,12 @@ def test_properties_files() -> None:
             ] == pairs
 
 
+def test_variables_that_double_do_not_fill_the_memory() -> None:
+    """Forty such lines would take a terabyte."""
+    variables, warnings = env_file.parse("A=x\n" + "A+=$A\n" * 20 + "B=b\n", "alluxio-env.sh", {})
+    assert len(variables["A"]) <= 128 << 10 and variables["B"] == "b" and "the limit is 131072" in str(warnings[0])
+
+
 def test_files_of_variables() -> None:
     """alluxio-env.sh is a shell script, of which a part is understood; the rest gets a warning, never an error."""
     text = (

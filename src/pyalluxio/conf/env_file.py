@@ -31,6 +31,8 @@ _CLOSING = re.compile(r"(?:^|[;&|])\s*(?:fi|done|esac|\})(?=[\s;&|)]|$)")
 
 # A quote or an `if` that is still open after so many lines is a mistake.
 _PIECE_LINES_MAX = 200
+# Linux starts no program with a longer variable. Without a limit, each `A=$A$A` would double the memory.
+_VALUE_CHARACTERS_MAX = 128 << 10
 
 
 class _Piece(NamedTuple):
@@ -160,6 +162,8 @@ def _parse_line(line: str, known: _Variables) -> list[tuple[str, str]]:
         scope.unknown = known.unknown - {name}
         value, rest = _parse_word(rest[match.end() :], scope)
         scope[name] = scope.get(name, "") + value if match.group(2) else value
+        if len(scope[name]) > _VALUE_CHARACTERS_MAX:
+            raise ValueError(f"its value has {len(scope[name])} characters, and the limit is {_VALUE_CHARACTERS_MAX}")
         found.append((name, scope[name]))
         if rest[:1] == ";":
             rest = rest[1:]
