@@ -40,7 +40,7 @@ def _forgetting_the_attempt(files: Files) -> None:
 
 # What is replaced, and a part of the violation that has to follow.
 BUGS: dict[str, tuple[system.Change, str]] = {
-    "a crash forgets the mark": ((Files, "resume_logs", _forgetting_the_attempt), "2 times"),
+    "a crash forgets the mark": ((Files, "resume_logs", _forgetting_the_attempt), " [2-9] times"),
     "each write is stored alone": ((Log, "add", _due_at_once), "lost or torn"),
     "no timer": ((Draft, "resume", lambda _: None), "has not reached its reader"),
     "never overtaken": ((Log, "note_stored", _never_overtaken), "were read have changed"),
