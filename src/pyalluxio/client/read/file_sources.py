@@ -462,7 +462,10 @@ class FileSources(Sources):
         return self.status.persistence_state == "LOST" and age_s < LOST_BELIEVED_S
 
     async def _explain(self, error: AlluxioError, sync_interval_ms: int | None = None) -> AlluxioError | None:
-        """Raise the reason why a worker did not have the opened file, if the master knows it; return why it failed."""
+        """Raise the reason why a worker did not have the opened file, if the master knows it.
+
+        Returns:  the master's own error, if it could not answer.
+        """
         try:
             await self._refresh(sync_interval_ms)
         except (OutOfRange, NotFound) as cause:
