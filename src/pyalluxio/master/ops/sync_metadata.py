@@ -13,7 +13,14 @@ from msgspec import Struct
 
 from pyalluxio.ids import NO_PARENT_ID
 from pyalluxio.journal.entries import PERSISTED, UpdateInodeEntry, UpdateInodeFileEntry
-from pyalluxio.master.ops import object_attributes, older_version, persist_done, pin_quotas, stored_permissions
+from pyalluxio.master.ops import (
+    load_metadata,
+    object_attributes,
+    older_version,
+    persist_done,
+    pin_quotas,
+    stored_permissions,
+)
 from pyalluxio.master.ops.context import Chunks, OpContext, ReadContext
 from pyalluxio.master.ops.delete import remove_inode
 from pyalluxio.master.ops.forget_vanished import Forgotten, forget, is_under_way
@@ -93,6 +100,11 @@ def _decide_unpersisted(inode: Inode, found: FoundStatus | None, *, has_content:
     return Decision(Change.CONFLICT)
 
 
+def turns_out_stored(inode: Inode, found: FoundStatus) -> bool:
+    """Return whether a bucket has a directory that was created here without asking it."""
+    return inode.is_directory and inode.persistence_state != PERSISTED and found.is_directory and found.is_object
+
+
 def holds_mount_point(context: ReadContext, path: str) -> bool:
     """Return whether a path is a mount point or has one below it."""
     return path in context.mounts.mounts or bool(context.mounts.below(path))
@@ -121,6 +133,8 @@ def update(context: OpContext, path: str, found: FoundStatus, *, keeps_permissio
     inode = lookup(context.tx, path).inode
     if inode is None or inode.parent_id == NO_PARENT_ID:
         return
+    if turns_out_stored(inode, found):
+        load_metadata.mark_stored(context, inode, path)
     if object_attributes.are_outdated_by(inode, found.last_modified_ms):
         object_attributes.record(context, inode, {AS_OF: object_attributes.OUTDATED})
         if found.fingerprint == inode.ufs_fingerprint:

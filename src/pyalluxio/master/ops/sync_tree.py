@@ -25,7 +25,7 @@ from pyalluxio.master.ops.key_order_walk import KeyOrderWalk
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions
 from pyalluxio.master.ops.object_attributes import are_outdated_by
 from pyalluxio.master.ops.step_budget import StepBudget
-from pyalluxio.master.ops.sync_metadata import Change, decide
+from pyalluxio.master.ops.sync_metadata import Change, decide, turns_out_stored
 from pyalluxio.master.ops.ufs_steps import StalePlan
 from pyalluxio.master.state.inode import Inode
 from pyalluxio.master.state.inode_tree import inode as inode_of
@@ -234,7 +234,7 @@ class _Comparison:
             self._unlisted.append(at)
         is_same = inode.ufs_fingerprint == found.fingerprint and inode.persistence_state == PERSISTED
         is_same = is_same and not are_outdated_by(inode, found.last_modified_ms)
-        if self._area.only_new or (is_same and found.fingerprint):
+        if (self._area.only_new and not turns_out_stored(inode, found)) or (is_same and found.fingerprint):
             return
         if decide(inode, found).change is not Change.NOTHING:
             self.differences.to_apply.append(Difference(at, found))
@@ -423,6 +423,8 @@ class _Chunk:
         inode = inode_of(context.tx, child_id)
         # Buckets can have an empty object with the name of a directory; it comes first, and is then taken for a file.
         if self._area.only_new and (inode.is_directory or not found.is_directory):
+            if turns_out_stored(inode, found):
+                load_metadata.mark_stored(context, inode, path)
             return
         if inode.is_directory != found.is_directory:
             applied.unclear.append(at)

@@ -174,6 +174,7 @@ async def test_changes_through_the_cluster_show_at_once(seed: int, monkeypatch: 
             bucket.store(key)
     properties = {MAX_AGE: ["60s", "immutable"][seed % 2], CACHE_SIZE: ["1MB", "1MB", "10KB", "0"][seed // 2 % 4]}
     tree = tree_of({"": bucket})
+    drops_pages = properties[CACHE_SIZE] != "1MB" or sync_times.REMOVALS_MAX == 5
 
     async def change(number: int) -> None:
         at, folder = rng.choice(sorted(tree)), rng.choice(["", *sorted(at for at in tree if at.endswith("/"))])
@@ -186,7 +187,7 @@ async def test_changes_through_the_cluster_show_at_once(seed: int, monkeypatch: 
             await master.complete(f"/{new}")
             tree[new] = 0
         elif kind == "delete" and len(below) < 10:
-            if at.endswith("/") and properties[MAX_AGE] == "immutable" and properties[CACHE_SIZE] != "1MB":
+            if at.endswith("/") and properties[MAX_AGE] == "immutable" and drops_pages:
                 await master.infos(f"/{at[:-1]}", recursive=True)  # the objects of dropped pages would be refused
             await master.delete(f"/{at}".rstrip("/"), recursive=at.endswith("/"))
             for other in below:
@@ -244,6 +245,32 @@ async def test_a_listed_object_counts_for_changes(age: str) -> None:
             await master.delete("/e")
         await master.set("/tree", mode=0o700, recursive=True)
         assert (await master.status("/tree/deep/f")).mode == 0o700
+
+
+@each_age
+@pytest.mark.parametrize("lists_parent", [False, True])
+@pytest.mark.parametrize("change", ["rename", "chmod", "rmdir"])
+async def test_a_folder_that_is_created_over_listed_objects_takes_them_along(
+    age: str, change: str, lists_parent: bool
+) -> None:
+    """A cache-only file made its folder count as not stored, and a rename left the objects at the old name."""
+    bucket = MemoryBucket(["d/e/f"])
+    async with bucket.disk(**{MAX_AGE: age, CACHE_SIZE: "0"}).master() as master:
+        assert await names(master, "/", recursive=True) == ["/d", "/d/e", "/d/e/f"]
+        await master.create("/d/new")
+        await master.complete("/d/new")
+        if lists_parent:
+            await master.names("/")
+        if change == "rename":
+            await master.rename("/d", "/moved")
+            assert await names(master, "/", recursive=True) == ["/moved", "/moved/e", "/moved/e/f", "/moved/new"]
+        elif change == "chmod":
+            await master.set("/d", mode=0o750, recursive=True)
+            assert (await master.status("/d/e/f")).mode == 0o750
+        else:
+            await master.delete("/d/new")
+            with pytest.raises(DirectoryNotEmpty):
+                await master.delete("/d")
 
 
 async def test_pages_do_not_open_a_private_folder() -> None:

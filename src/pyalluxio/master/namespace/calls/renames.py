@@ -29,6 +29,7 @@ async def rename(
     wanted = wanted or Wanted()
     await master.published.until_looked_up(request.path)
     await metadata.access_existing(request.path, wanted, Descendants.ONE, lists=False)
+    await metadata.look_up_unstored(request.path)
     if not metadata.revalidation.has_max_age(request.path):
         # Its pages do not move along, and a later deletion would refuse the objects that they have shown.
         await metadata.revalidation.load_listed(request.path, wanted, Descendants.ALL)

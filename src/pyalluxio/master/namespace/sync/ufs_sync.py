@@ -37,7 +37,7 @@ from pyalluxio.master.namespace.sync.first_reads import Fetcher, FirstReads
 from pyalluxio.master.namespace.sync.revalidation import Revalidation
 from pyalluxio.master.namespace.sync.sync_portion import Place, SyncPortion, SyncTally, cursor_of
 from pyalluxio.master.namespace.sync.tree_sync import PathResult, TreeSync
-from pyalluxio.master.ops import load_metadata, sync_metadata
+from pyalluxio.master.ops import load_metadata, sync_metadata, sync_tree
 from pyalluxio.master.ops.context import OpContext, ReadContext
 from pyalluxio.master.ops.load_metadata import FoundStatus, LoadOptions, Missing
 from pyalluxio.master.ops.sync_metadata import Change, Decision
@@ -802,6 +802,8 @@ class Metadata:
         if is_answered is False or may_be_listed:
             with suppress(FileDoesNotExist, InvalidPath):  # the operation reports these in its own words
                 await self.load_missing(path, wanted, even_if_absent=False)
+        if lists and descendants and is_answered is None:
+            await self.look_up_unstored(path)
         if not (lists and descendants) or (needs is Needs.SHOWN and not is_answered):
             return
         if needs is Needs.AVAILABLE and (is_answered is False or self._health(path).is_away):
@@ -809,6 +811,19 @@ class Metadata:
         await self._bring_back_below(path, descendants)
         if not is_answered:
             await self._load_objects(path, wanted, recursive=descendants is Descendants.ALL)
+
+    async def look_up_unstored(self, path: str) -> None:
+        """Ask a bucket for a directory that was created without it, before a change that must reach its objects.
+
+        A listing may have shown them, and left no inode. During an outage, the change reaches only the namespace.
+        """
+        with self._master.view() as context:
+            inode = inode_at(context.tx, path)
+            is_unstored = inode is not None and inode.is_directory and inode.persistence_state != PERSISTED
+            if not is_unstored or self.knows_all_names(context, path):
+                return
+        if self.revalidation.lists_pages(path) and not any(map(sync_tree.is_reserved, paths.components(path))):
+            await self.sync(path, Wanted(is_revalidation=True, keeps_permissions=True), Descendants.NONE)
 
     async def _load_objects(self, path: str, wanted: Wanted, *, recursive: bool) -> None:
         """Load what a listing may have shown below a path without loading it. Raises like `load_children`."""
