@@ -81,6 +81,14 @@ class Side:
         return _tree(self.fs, self.top) | {f"disk{k}": v for k, v in _tree(LocalFileSystem(), str(self.disk)).items()}
 
 
+class _Local(LocalFileSystem):
+    """Lets a file be copied onto itself, as every release of ours and fsspec's memory file system do."""
+
+    def cp_file(self, path1: str, path2: str, **options: Any) -> None:
+        with contextlib.suppress(shutil.SameFileError):
+            super().cp_file(path1, path2, **options)
+
+
 def _tree(fs: AbstractFileSystem, top: str) -> dict[str, bytes | None]:
     found = fs.find(top, withdirs=True, detail=True)
     files = [name for name, one in found.items() if one["type"] == "file"]
@@ -183,7 +191,7 @@ def compare(fs: AbstractFileSystem, top: str, folder: Path, seed: int, count: in
     chance = random.Random(seed)
     calls = Calls(chance)
     ours = Side(fs, top, folder / "ours")
-    local = Side(LocalFileSystem(auto_mkdir=True), str(folder / "top"), folder / "theirs")
+    local = Side(_Local(auto_mkdir=True), str(folder / "top"), folder / "theirs")
     files = {"/".join([*chance.choices(NAMES[:2], k=chance.randrange(4)), chance.choice(NAMES[2:])]) for _ in range(9)}
     tree = {"": None, "disk": None, "disk/a/b.csv": b"disk"} | {f"/{name}": calls.data() for name in sorted(files)}
     _plant(tree, ours, local)
