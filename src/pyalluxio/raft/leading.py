@@ -272,7 +272,10 @@ class Leadership:
                 progress.state = ProgressState.SNAPSHOT
                 self._notify_snapshot(peer, progress)
                 return
-            entries = self._log.entries(low, Index(self._log.last_index + 1), self._options.append_bytes_max)
+            # A dead follower is tried again all the time. One entry suffices for that, however many it lacks.
+            is_away = self._state.now - progress.acked_at >= self._options.election_timeout_max_ticks
+            high = Index(low + 1 if is_away else self._log.last_index + 1)
+            entries = self._log.entries(low, high, self._options.append_bytes_max)
             commit = Index(min(self._log.commit_index, entries[-1].index))
             call_id = self._append(peer, progress, previous, tuple(entries), commit)
             progress.sent(call_id, entries[-1].index, self._state.now)
