@@ -15,11 +15,16 @@ from pathlib import Path
 
 DOOR = Path(__file__)
 ROOM = Path(__file__).with_name("__init__.py")
+# A run that a test has started has that test's turn. At the door it would wait for a test that waits for its parent.
+IS_NESTED = "PYTEST_CURRENT_TEST" in os.environ
 
 
 @contextlib.contextmanager
 def turn(*, alone: bool) -> Iterator[None]:
     """Hold the room for one test."""
+    if IS_NESTED:
+        yield
+        return
     with _lock(ROOM) as room:
         with _lock(DOOR) as door:
             fcntl.flock(door, fcntl.LOCK_EX)
